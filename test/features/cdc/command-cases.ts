@@ -36,6 +36,53 @@ export const CASES: CaseTable = {
     assert.deepEqual(await findLeftovers(f), []);
   },
 
+  async '`moldau cdc` asks for the tables, and lists the columns that their events then have'(f) {
+    await f.sql(`create table users (id int primary key, email text, password_hash text, pin text,
+        twice int generated always as (id * 2) stored);
+      create table "Cards" (id int primary key, number text); create table log (n int);
+      insert into users values (1, 'a', 'h', 'p'); insert into "Cards" values (1, 'n')`);
+    const args = [CLI, 'cdc', f.postgres.url(f.name), '--brokers', f.broker.brokers.join()];
+    await assert.rejects(
+      runCommand(process.execPath, args),
+      /Name them in --tables.*pass --tables '\*\.\*'/s,
+    );
+    assert.deepEqual(await findLeftovers(f), []);
+    const listColumns = async (readyPattern: RegExp, ...flags: string[]): Promise<string[]> => {
+      let output = '';
+      const command = [process.execPath, ...args, '--tables', '*.*', ...flags];
+      const cdc = new ProgramProcess({
+        name: 'cdc',
+        command,
+        readyPattern,
+        onOutput: (text) => (output += text),
+      });
+      f.cleanup.defer(() => cdc.kill());
+      await cdc.ready();
+      await cdc.terminate();
+      return output.match(/(?<=^Columns to publish of ).*/gm) ?? [];
+    };
+    assert.deepEqual(await listColumns(/^The database is ready/, '--check'), [
+      'public.Cards: id, number',
+      'public.users: id, email, password_hash, pin',
+    ]);
+    assert.deepEqual(await findLeftovers(f), []);
+
+    const [{ version } = {}] = await f.sql("select current_setting('server_version_num')::int as version");
+    // A publication can have a column list from PostgreSQL 15.
+    if (version < 150_000) return;
+    await f.sql(`create publication ${f.slot} for table "Cards" (id)`);
+    const filters = ['column.exclude.list=.*hash,public.users.id', 'column.mask.with.2.chars=.*pin'];
+    assert.deepEqual(await listColumns(/^Following/, '--config', ...filters), [
+      'public.Cards: id',
+      'public.users: id (in the key), email, pin (masked)',
+    ]);
+    const [[card], [user]] = [await f.events('Cards', 1), await f.events('users', 1)];
+    assert.deepEqual(
+      [card!.value.after, user!.key, user!.value.after],
+      [{ id: 1 }, { id: 1 }, { email: 'a', pin: '**' }],
+    );
+  },
+
   async 'a worker validates the source, reports its retained WAL, and offers to drop its slot'(f) {
     await f.sql('create table t (id int primary key); insert into t values (1); create table log (n int)');
     const url = `http://127.0.0.1:${await freePort()}`;

@@ -15,8 +15,8 @@ export const CASES: CaseTable = {
     const guide = localizeGuide(f, 'postgres-source.md');
     await f.sql(`create table orders (id int primary key, total numeric);
       create table customers (id int primary key); insert into orders values (1)`);
-    const [walLevel, grants, addTable] = guide('sql');
-    for (const statements of [walLevel!, grants!]) await f.sql(statements);
+    const [settings, grants, addTable] = guide('sql');
+    for (const statements of [...settings!.trim().split('\n'), grants!]) await f.sql(statements);
     for (const statement of localizeGuide(f, 'cdc-in-production.md')('sql')[0]!.trim().split('\n'))
       await f.sql(statement);
     const copy = `${f.name}_copy`;
@@ -47,7 +47,8 @@ export const CASES: CaseTable = {
     assert.match(stdout, /OrdersRow/);
 
     await f.sql(`create table products (id int primary key); insert into products values (3); ${addTable}`);
-    await apply(guide('yaml')[0]!.replace('public.customers', '$&,public.products'));
+    const plan = await apply(guide('yaml')[0]!.replace('public.customers', '$&,public.products'));
+    assert.match(plan, /publishes public\.orders: id, total\n +publishes public\.products: id\n/);
     assert.deepEqual((await f.events('products', 1)).map(brief), ['r3']);
   },
 
@@ -160,8 +161,8 @@ async function startCommand(f: Fixture, line: string, readyPattern: RegExp): Pro
   return program;
 }
 
-/** Starts a worker, and applies the file. Returns a function that applies another one. */
-async function startConnector(f: Fixture, yaml: string): Promise<(yaml: string) => Promise<void>> {
+/** Starts a worker, and applies the file. Returns a function that applies another, and returns its plan. */
+async function startConnector(f: Fixture, yaml: string): Promise<(yaml: string) => Promise<string>> {
   const file = join(f.options.scratch(), 'connectors.yaml');
   writeFileSync(join(dirname(file), '.env'), 'CDC_PASSWORD=secret');
   const address = `127.0.0.1:${await freePort()}`;
@@ -172,10 +173,10 @@ async function startConnector(f: Fixture, yaml: string): Promise<(yaml: string) 
     readyPattern: /following the changes/,
   });
   f.cleanup.defer(() => worker.kill());
-  const apply = async (text: string): Promise<void> => {
+  const apply = async (text: string): Promise<string> => {
     writeFileSync(file, text);
     const flags = ['-f', file, '--worker', address, '--wait', '1m', ...brokers];
-    await runCommand(process.execPath, [CLI, 'apply', ...flags]);
+    return await runCommand(process.execPath, [CLI, 'apply', ...flags]);
   };
   await apply(yaml);
   await worker.ready();

@@ -40,6 +40,8 @@ export const CASES: CaseTable = {
       CLI,
       'cdc',
       f.postgres.url(f.name),
+      '--tables',
+      't',
       '--brokers',
       broker.bootstrap,
     ];

@@ -121,6 +121,7 @@ export class Fixture implements AsyncDisposable {
       'connector.class': 'postgres-source',
       'connection.url': this.postgres.url(this.name),
       'topic.prefix': this.name,
+      'schema.include.list': '.*',
       ...overrides,
     };
   }

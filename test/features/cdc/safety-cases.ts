@@ -1,6 +1,6 @@
 // The source never harms the database, and never continues silently after a gap.
 import assert from 'node:assert/strict';
-import { brief, type CaseTable } from './fixture.ts';
+import { brief, type CaseTable, toEvent } from './fixture.ts';
 
 const TABLE = 'create table t (id int primary key)';
 
@@ -91,6 +91,75 @@ export const CASES: CaseTable = {
       await f.start({ 'snapshot.mode': 'when_needed' });
       await f.until(() => records.some(({ key }) => Buffer.from(key!).includes(`:${index}}`)));
     }
+  },
+
+  async 'a new source needs a limit for its slot, or a slot that the user has created'(f) {
+    const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = -1']);
+    await f.sql(`${TABLE}; insert into t values (1)`);
+    await f.launch();
+    await f.waitForFailure(/does not limit the WAL/);
+    await f.stop();
+    assert.deepEqual(
+      await f.sql('select from pg_publication union all select from pg_replication_slots'),
+      [],
+    );
+    const [problem] = await f.verify();
+    const [limit, reload, ...create] = problem!.match(/(?:ALTER|SELECT|CREATE) [^;]+;/g)!;
+
+    await server.set('idle_replication_slot_timeout', '1d');
+    await f.until(async () => (await f.verify()).length === 0);
+    await server.set('idle_replication_slot_timeout', '0');
+    await f.until(async () => (await f.verify()).length === 1);
+    await f.sql(`alter database ${f.name} set neon.logical_replication_max_snap_files = 300`);
+    assert.deepEqual(await f.verify(), []);
+    await f.sql(`alter database ${f.name} reset all`);
+    await server.sql('create role azure_pg_admin');
+    assert.deepEqual(await f.verify(), []);
+    await server.sql('drop role azure_pg_admin');
+
+    for (const statement of create) await f.sql(statement);
+    await f.start();
+    await f.events('t', 1);
+    await f.sql('insert into t values (2)');
+    assert.deepEqual((await f.events('t', 2)).map(brief), ['r1', 'c2']);
+    await f.start();
+    await f.until(() => /does not limit the WAL/.test(f.status.warning ?? ''));
+    assert.equal(f.status.state, 'running');
+    for (const statement of [limit, reload!]) await f.sql(statement);
+    await f.until(() => f.status.warning === undefined);
+  },
+
+  async 'a slot that exceeds its limit is replaced, and the table is repaired, without a config'(f) {
+    const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = 16MB']);
+    await f.sql(`${TABLE}; insert into t values (1), (2)`);
+    await f.start();
+    const records = f.follow(`${f.name}.public.t`);
+    const hasRows = (ids: string): boolean => {
+      const latest = new Map(records.map(toEvent).map(({ key, value }) => [key.id, value?.after]));
+      return [...latest.keys()].filter((id) => latest.get(id)).join() === ids;
+    };
+    const exceedLimit = async (): Promise<void> => {
+      await server.sql(
+        "select pg_logical_emit_message(false, '', ''), pg_switch_wal() from generate_series(1, 4)",
+      );
+      await server.sql('checkpoint');
+    };
+    await f.stopAndRelease();
+    await f.sql('delete from t where id = 1; insert into t values (3)');
+    await exceedLimit();
+    assert.equal(await f.readSlot('wal_status'), 'lost');
+    await f.start();
+    await f.until(() => hasRows('2,3'));
+
+    // An open transaction keeps the slot of a running source from advancing.
+    const open = await f.connect();
+    await open.query('begin; delete from t where id = 2; insert into t values (4)');
+    await exceedLimit();
+    await open.query('commit');
+    await f.waitForLog('postgres.creating_slot', 2);
+    await f.until(() => hasRows('3,4'));
+    await f.sql('insert into t values (5)');
+    await f.until(() => hasRows('3,4,5'));
   },
 
   async 'a dropped publication stops the source'(f) {

@@ -61,7 +61,7 @@ export const CONNECT_FAULTS: readonly Fault[] = [
     async inject(deployment, _, { worker }) {
       const postgres = await PostgresServer.start(18, ['max_wal_size = 4GB']);
       const config = { 'connector.class': 'postgres-source', 'connection.url': postgres.url() };
-      await putConnector(worker, 'cdc', { ...config, 'topic.prefix': 'cdc' });
+      await putConnector(worker, 'cdc', { ...config, 'topic.prefix': 'cdc', 'schema.include.list': '.*' });
       await eventually(() => postgres.sql('select 1 / count(confirmed_flush_lsn) from pg_replication_slots'));
       const open = await postgres.connect();
       await open.query('begin; create table open (n int)');

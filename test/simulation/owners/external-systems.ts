@@ -26,6 +26,7 @@ export const CONNECTORS = {
     'connector.class': 'postgres-source',
     'connection.url': 'postgres://app@localhost/shop',
     'topic.prefix': 'shop',
+    'table.include.list': 'public.orders',
     // The thread pool, which compresses large batches, is not simulated.
     'producer.override.compression.type': 'none',
   },

@@ -91,7 +91,7 @@ export class Machine {
       kafka: this.kafka,
       registry: async () => new RegistryClient(this.#registry.clientOptions(this.#server)),
       connect: async () => this.connect,
-      probesSinks: true,
+      probesConnectors: true,
     });
     await applyPlan(plan);
   }

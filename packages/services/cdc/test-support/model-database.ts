@@ -40,6 +40,7 @@ export const SERVER: ServerState = {
   applicationName: 'moldau',
   synchronousStandbys: '',
   maxRetainedBytes: 2 ** 30,
+  expiresSlots: false,
   outrunsStandby: false,
   moneyScale: 2,
 };
@@ -69,7 +70,7 @@ export class ModelDatabase implements Database {
     const model = this.#model;
     return Promise.resolve({
       // The monitor polls these three. As steps, they would only repeat the same crash.
-      readServerState: () => Promise.resolve(SERVER),
+      readServerState: () => Promise.resolve({ ...SERVER, maxRetainedBytes: model.maxRetainedBytes }),
       readSlot: () => Promise.resolve(describeSlot(model)),
       readClaim: () => Promise.resolve(model.claim),
       addClaim: (epoch) =>

@@ -70,6 +70,8 @@ export class PostgresModel {
   endLsn = 1000;
   hasPublication = false;
   hasWaitingVerifier = false;
+  /** `max_slot_wal_keep_size`. The model only reports it. */
+  maxRetainedBytes: number | null = 2 ** 30;
   /** The highest owner epoch that has claimed the slot. */
   claim = 0;
   slot: { readonly createdLsn: number; confirmedLsn: number; isInvalidated: boolean } | undefined;

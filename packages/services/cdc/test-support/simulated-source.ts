@@ -171,6 +171,7 @@ export async function parseSourceConfigs(raw: RawConfig = {}): Promise<SourceCon
     'connector.class': 'postgres-source',
     'connection.url': 'postgres://app@localhost/shop',
     'topic.prefix': 'shop',
+    ...(raw['schema.exclude.list'] === undefined && { 'schema.include.list': '.*' }),
     ...raw,
   };
   const [planned] = await planConnectors(

@@ -12,7 +12,11 @@ import { applyPlan, planProject, readProject, type Target } from '../src/index.t
 import type { ConnectApi } from '../src/plan/change.ts';
 
 /** @param paths what the worker's connectors may use */
-export async function startTestTarget(t: TestContext, paths = ['archive', 'export', 'logs']) {
+export async function startTestTarget(
+  t: TestContext,
+  paths = ['archive', 'export', 'logs'],
+  plugins = cdcConnectors,
+) {
   const stack = new AsyncDisposableStack();
   t.after(() => stack.disposeAsync());
   const logger = createLogger(() => {});
@@ -24,7 +28,7 @@ export async function startTestTarget(t: TestContext, paths = ['archive', 'expor
     const options = { kafka: { brokers: broker.brokers, logger }, listen, logger };
     const worker = await startConnectWorker({
       ...options,
-      plugins: cdcConnectors,
+      plugins,
       environment: { OWN: 'own' },
       allow: { env: ['OWN'], paths },
     });

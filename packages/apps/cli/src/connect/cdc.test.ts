@@ -19,6 +19,16 @@ test("takes table names in the URL's schema, if it names one", () => {
   assert.deepEqual(config['table.include.list'], ['sales\\.a']);
 });
 
+test('selects all tables only with *.*, and none for an outbox', () => {
+  const lists = (options: object) =>
+    Object.entries(toSourceConfig('postgres://db/shop', { ...options, snapshot: true }, {})).filter(
+      ([name]) => name.endsWith('.list'),
+    );
+  assert.deepEqual(lists({}), []);
+  assert.deepEqual(lists({ tables: '*.*' }), [['schema.include.list', '.*']]);
+  assert.deepEqual(lists({ outbox: 'orders' }), [['table.exclude.list', '.*']]);
+});
+
 test('rejects a URL without a database, and does not repeat its password', () => {
   assert.throws(
     () => toSourceConfig('postgres://me:secret@db', { snapshot: true }, {}),

@@ -24,9 +24,11 @@ import { formatByteSize, formatCount } from '../output/format.ts';
 import { formatProgressLine, StatusLine } from '../output/progress.ts';
 
 const REDRAW_MS = 250;
+const ALL_TABLES = '*.*';
 /** The connector's messages name its configs. */
 const COMMAND_TERMS: readonly (readonly [connector: string, command: string])[] = [
   ['"table.include.list"', '--tables'],
+  [`set "schema.include.list" to '.*'`, `pass --tables '${ALL_TABLES}'`],
   ['"snapshot.request.tables"', '--copy'],
   ['"outbox.topics"', '--outbox'],
   ['"outbox.table"', '--outbox-table'],
@@ -58,7 +60,7 @@ export function addCdc(parent: Command): Command {
     )
     .option(
       '-t, --tables <tables>',
-      'the tables, as table or schema.table, separated by commas (default: all, or none with --outbox)',
+      `the tables, as table or schema.table, separated by commas, or '${ALL_TABLES}' for all (optional with --outbox)`,
     )
     .option(
       '--name <name>',
@@ -69,7 +71,7 @@ export function addCdc(parent: Command): Command {
     .option('--copy <tables>', 'copy these tables again, deletes included, while their changes continue')
     .option('--no-snapshot', 'do not copy the existing rows')
     .option('-c, --config <name=value...>', 'further configs of the connector postgres-source')
-    .option('--check', 'check the database and exit')
+    .option('--check', 'check the database, list the columns that would be published, and exit')
     .addOption(
       new Option('--drop', 'drop the replication slot, delete the offsets and exit').conflicts('check'),
     )
@@ -113,7 +115,10 @@ export function toSourceConfig(url: string, options: CdcOptions, environment: No
     'database.user': environment.PGUSER || findLoginName(),
     'connection.password': environment.PGPASSWORD || undefined,
     'topic.prefix': prefix,
-    'table.include.list': toPatterns(options.tables),
+    // Unlike a list of tables, this skips a table that has no key or an untrusted owner.
+    ...(options.tables === ALL_TABLES
+      ? { 'schema.include.list': '.*' }
+      : { 'table.include.list': toPatterns(options.tables) }),
     'table.exclude.list': options.tables === undefined && options.outbox !== undefined ? '.*' : undefined,
     'outbox.topics': toPatterns(options.outbox, (topic) => topic),
     'outbox.table': options.outboxTable && qualify(options.outboxTable),
@@ -231,6 +236,7 @@ function describeEvent(logged: LogFields): string | undefined {
   const { event } = logged;
   const fields = logged as Readonly<Record<string, string | number | undefined>>;
   const texts: Readonly<Record<string, string>> = {
+    'source.planned': `Columns to publish of ${fields.subject}`,
     'postgres.creating_slot': `Creating the replication slot ${fields.slot}. It waits for the open transactions.`,
     'postgres.table_copied': `Copied ${formatCount(Number(fields.rows))} ${fields.rows === 1 ? 'row' : 'rows'} of ${fields.table}.`,
     'postgres.table_captured': `Capturing ${fields.table} into the topic ${fields.topic}.`,

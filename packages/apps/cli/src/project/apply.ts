@@ -77,7 +77,12 @@ export function addApply(parent: Command): void {
           const changed = new Set<string>();
           const exitCode = await retryWhileUnavailable(context, wait, async () => {
             const services = await createServiceTarget(context, options, project, envDir);
-            const plan = await planProject(project, { ...target, services, probesSinks: !dryRun, takesOver });
+            const plan = await planProject(project, {
+              ...target,
+              services,
+              probesConnectors: !dryRun,
+              takesOver,
+            });
             for (const { kind, name } of plan.changes) if (kind === 'connector') changed.add(name);
             return showAndApply(context, plan, dryRun);
           });
@@ -105,6 +110,8 @@ async function showAndApply(context: CommandContext, plan: Plan, dryRun: boolean
   if (dryRun) return EXIT.different;
   const risky = plan.changes.filter(needsConfirmation).map(({ kind, name }) => `${kind} ${name}`);
   if (risky.length > 0) await context.confirm(`The plan has risks for ${risky.join(', ')}.`);
+  else if (context.terminal.canPrompt && plan.changes.some(({ publishes }) => publishes !== undefined))
+    await context.confirm('A source of this plan will publish the data of its database.');
   const { applyPlan } = await import('@moldau/project');
   const total = pluralize(changes.length, 'change');
   let applied = 0;

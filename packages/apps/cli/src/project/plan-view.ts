@@ -16,15 +16,18 @@ const MARKS = {
 } as const;
 
 export function formatPlan({ changes, notes }: Plan, terminal: Terminal): string {
-  const lines = changes.flatMap(({ action, kind, name, details, risks = [], breaks = [] }) => {
-    const { sign, style } = MARKS[action];
-    const warnings = [...risks, ...breaks.map((application) => `can break ${application}`)];
-    return [
-      terminal.style(style, `${sign} ${action} ${kind} ${escapeControlChars(name)}`),
-      ...details.map((detail) => `    ${escapeControlChars(detail)}`),
-      ...warnings.map((warning) => terminal.style('red', `    ! ${escapeControlChars(warning)}`)),
-    ];
-  });
+  const lines = changes.flatMap(
+    ({ action, kind, name, details, risks = [], breaks = [], publishes = [] }) => {
+      const { sign, style } = MARKS[action];
+      const warnings = [...risks, ...breaks.map((application) => `can break ${application}`)];
+      return [
+        terminal.style(style, `${sign} ${action} ${kind} ${escapeControlChars(name)}`),
+        ...details.map((detail) => `    ${escapeControlChars(detail)}`),
+        ...publishes.map((line) => `    publishes ${escapeControlChars(line)}`),
+        ...warnings.map((warning) => terminal.style('red', `    ! ${escapeControlChars(warning)}`)),
+      ];
+    },
+  );
   if (changes.length === 0) lines.push('The cluster matches the file.');
   return [...lines, ...notes.map((note) => escapeControlChars(note))].join('\n');
 }

@@ -43,7 +43,7 @@ import { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import { RejectedEvents } from './outbox/rejected-events.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
-import { checkColumnFilter, inspectDatabase } from './preflight.ts';
+import { checkColumnFilter, findStartProblems, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';
 import { RepairRequests } from './repair/repair-requests.ts';
 import { Repairs } from './repair/repairs.ts';
@@ -68,6 +68,7 @@ import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 import { StoredStates } from './stored-states.ts';
 import { StreamLoop } from './stream-loop.ts';
 import { parseOffset } from './stream-position.ts';
+import { choiceToOffset } from './table-choice.ts';
 import { tableStates } from './table-states.ts';
 import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
@@ -82,6 +83,7 @@ const CLAIM_DENIED =
 export interface CaptureStatus {
   progress: SourceProgress | undefined;
   retainedBytes: number | undefined;
+  missingLimit?: string | undefined;
   /** Returns what keeps a table from being captured, while the others continue. */
   findProblem: () => string | undefined;
   /** Returns how the topics can differ from the database. */
@@ -205,9 +207,8 @@ export class CaptureSession {
     this.#requests = new RepairRequests(this.#transactions, config.topicPrefix);
     const offset = this.#states.position;
     const stored = offset && parseOffset(offset);
-    // A table that cannot be captured fails only the first start. Later, it must not stop the others.
-    if (stored === undefined && publication.problems.length > 0)
-      throw new ConnectorFailure(publication.problems.join('\n'));
+    const obstacles = findStartProblems({ server, slot, publication }, config, offset);
+    if (obstacles.length > 0) throw new ConnectorFailure(obstacles.join('\n'));
     // PostgreSQL decodes a change with the catalog of its time, so a new publication would not help the slot.
     const isSlotUsable = slot !== undefined && slot.invalidation === undefined;
     if (isSlotUsable && !publication.exists)
@@ -542,6 +543,7 @@ export class CaptureSession {
           ...position.toOffset(),
           ...this.#newOutboxes.toOffset(),
           ...repeats,
+          ...choiceToOffset(this.#config),
           ...(this.#owner.epoch !== undefined && { moldau_owner_epoch: this.#owner.epoch }),
           moldau_partitions: recent,
         },

@@ -43,9 +43,13 @@ export const CONFIG_DEF = {
     'letters, digits, ".", "-" and "_"',
     'the start of each topic name: PREFIX.SCHEMA.TABLE',
   ),
-  'table.include.list': important(patterns('the tables to capture, as schema.table. Default: all')),
+  'table.include.list': important(
+    patterns(
+      "the tables to capture, as schema.table. With the short name, a new source needs this or another list of tables or schemas. Default with Debezium's class name: all",
+    ),
+  ),
   'table.exclude.list': patterns('the tables not to capture'),
-  'schema.include.list': patterns('the schemas to capture. Default: all'),
+  'schema.include.list': patterns('the schemas to capture. `.*` selects every table of the database'),
   'schema.exclude.list': patterns('the schemas not to capture'),
   'column.include.list': patterns(
     'the columns in the values of events, as schema.table.column. Default: all',

@@ -32,16 +32,18 @@ import {
   SHORT_NAME_DEFAULTS,
   UNSUPPORTED_CONFIGS,
 } from './postgres-source-configs.ts';
-import { checkColumnFilter, inspectDatabase } from './preflight.ts';
+import { checkColumnFilter, findStartProblems, inspectDatabase } from './preflight.ts';
 import { SetAsideTables } from './repair/set-aside-tables.ts';
 import { type Connection, isEncodingError, Server } from './server/connection.ts';
 import type { Database } from './server/database.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
+import { publishedColumns } from './server/published-columns.ts';
 import { dropIdleSlot, listSlots, readServerState, readSlot } from './server/server-state.ts';
 import { removeClaims } from './server/slot-claims.ts';
 import { createCatalog, createSqlDatabase } from './server/sql-database.ts';
 import { SlotOwner } from './slot-owner.ts';
 import { parseOffset } from './stream-position.ts';
+import { findMissingChoice } from './table-choice.ts';
 
 /** How long the slot may stay in use after its source has been asked to stop. */
 const RELEASE_TIMEOUT_MS = 40_000;
@@ -122,7 +124,12 @@ export function openCapture(
       return sessions.lastError ?? status.setAside.problem ?? status.findProblem();
     },
     get warning() {
-      return status.findWarnings().join(' ') || undefined;
+      return (
+        status
+          .findWarnings()
+          .concat(status.missingLimit ?? [])
+          .join(' ') || undefined
+      );
     },
     get progress() {
       return status.progress;
@@ -168,14 +175,23 @@ function translate(raw: RawConfig, errors: string[]): RawConfig {
   return Object.fromEntries(entries);
 }
 
-function verify(context: Context): Promise<readonly string[]> {
+function verify(context: Context, addToPlan: (line: string) => void): Promise<readonly string[]> {
   return withConnection(context, async (connection, config) => {
     const catalog = createCatalog(connection, config);
-    const { problems, publication } = await inspectDatabase(catalog, config);
-    const unmatched = publication.unmatched.map(({ message }) => message);
+    const found = await inspectDatabase(catalog, config);
+    const { publication } = found;
+    // Only a session can read the offsets, so it repeats these checks.
+    const isNew = found.slot === undefined && !(await ownsPublication(connection, config));
     const filter = new ColumnFilter(config.columnRules);
-    unmatched.push(...(await checkColumnFilter(catalog, config, filter)));
-    return [...new Set([...problems, ...publication.problems, ...unmatched])];
+    const problems = [
+      ...found.problems,
+      ...(isNew ? findStartProblems(found, config, undefined) : publication.problems),
+      ...publication.unmatched.map(({ message }) => message),
+      ...(await checkColumnFilter(catalog, config, filter)),
+    ];
+    if (!isNew || findMissingChoice(config, undefined) === undefined)
+      for (const line of await publishedColumns(connection, config, filter, publication)) addToPlan(line);
+    return [...new Set(problems)];
   });
 }
 

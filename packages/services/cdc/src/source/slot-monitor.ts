@@ -10,16 +10,22 @@ import { ConnectorFailure } from '@moldau/connect/toolkit';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Catalog, ChangeStream } from './server/database.ts';
-import { findStandbyProblem } from './server/server-state.ts';
+import { findMissingLimit, findStandbyProblem } from './server/server-state.ts';
 import type { SlotOwner } from './slot-owner.ts';
 import type { SlotUsage } from './wal-retention.ts';
 
 const INTERVAL_MS = 1000;
 
+interface SlotStatus {
+  retainedBytes: number | undefined;
+  /** The warning while the server lets the slot fill its disk. */
+  missingLimit?: string | undefined;
+}
+
 export class SlotMonitor implements Disposable {
   readonly #catalog: Catalog;
   readonly #owner: SlotOwner;
-  readonly #status: { retainedBytes: number | undefined };
+  readonly #status: SlotStatus;
   readonly #findConfirmable: (usage: SlotUsage) => number;
   readonly #stopping = new AbortController();
   #stream: ChangeStream | undefined;
@@ -29,7 +35,7 @@ export class SlotMonitor implements Disposable {
   constructor(
     { catalog, owner }: { readonly catalog: Catalog; readonly owner: SlotOwner },
     clock: Clock,
-    status: { retainedBytes: number | undefined },
+    status: SlotStatus,
     findConfirmable: (usage: SlotUsage) => number,
   ) {
     this.#catalog = catalog;
@@ -60,6 +66,7 @@ export class SlotMonitor implements Disposable {
     const lsn = this.#findConfirmable({ retainedBytes, maxRetainedBytes: this.#maxRetainedBytes });
     const server = await this.#catalog.readServerState();
     this.#maxRetainedBytes = server.maxRetainedBytes;
+    this.#status.missingLimit = findMissingLimit(server);
     const problem = findStandbyProblem(server);
     if (problem !== undefined) throw new ConnectorFailure(problem);
     const stream = this.#stream;

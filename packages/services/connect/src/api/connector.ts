@@ -272,8 +272,10 @@ export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseD
   /**
    * Checks the external system without changing it. Returns one message for each problem that would stop the
    * source. A message names the responsible config in double quotes.
+   *
+   * @param addToPlan shows the user a part of what the source would publish, such as a table and its columns
    */
-  verify?(context: ConnectorContext<S>): Promise<readonly string[]>;
+  verify?(context: ConnectorContext<S>, addToPlan: (line: string) => void): Promise<readonly string[]>;
   /** What the source keeps in the external system while it is not running, such as a replication slot. */
   readonly resources?: {
     /** Returns a noun phrase, such as `the replication slot shop`. */

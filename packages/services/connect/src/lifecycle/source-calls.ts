@@ -15,24 +15,50 @@ import { TaskScope } from '../runtime/task-scope.ts';
 import type { OffsetsTopic } from '../source/source-offsets.ts';
 
 const TIMEOUT_MS = 60_000;
+/** `moldau apply` waits this long for each source whose system does not respond. */
+const PROBE_TIMEOUT_MS = 10_000;
 
 interface Runtime {
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Returns one message for each problem that would stop the source. */
-export function verifySource(
+export interface SourceVerdict {
+  /** One message for each problem that would stop the source. */
+  readonly problems: readonly string[];
+  /** What it would publish. */
+  readonly plan: readonly string[];
+}
+
+export async function verifySource(
   planned: PlannedSource,
   runtime: Runtime,
   logger: Logger,
-): Promise<readonly string[]> {
-  return callSource(
+): Promise<SourceVerdict> {
+  const plan: string[] = [];
+  const problems = await callSource(
     planned,
     runtime,
     logger,
-    async (context) => (await planned.definition.verify?.(context)) ?? [],
+    async (context) => (await planned.definition.verify?.(context, (line) => void plan.push(line))) ?? [],
   ).catch((error: unknown) => [errorMessage(error)]);
+  return { problems, plan };
+}
+
+/** Like `verifySource`, but stops waiting early. The call continues until the source has cleaned up. */
+export async function probeSource(
+  planned: PlannedSource,
+  runtime: Runtime,
+  logger: Logger,
+): Promise<SourceVerdict> {
+  const { promise: timedOut, resolve } = Promise.withResolvers<SourceVerdict>();
+  const problems = [`What the source would publish is unknown after ${PROBE_TIMEOUT_MS / 1000} s.`];
+  const timer = runtime.clock.setTimer(PROBE_TIMEOUT_MS, () => resolve({ problems, plan: [] }));
+  try {
+    return await Promise.race([verifySource(planned, runtime, logger), timedOut]);
+  } finally {
+    timer.cancel();
+  }
 }
 
 /** @throws the source's error, RetriableError on a drill, or KafkaError */

@@ -300,7 +300,8 @@ export async function checkConnectors(options: Omit<ConnectorsOptions, 'kafka'>)
 
 /**
  * Checks the external systems of the sources, without changing them or connecting to Kafka. Returns one
- * message for each problem, such as a missing grant.
+ * message for each problem, such as a missing grant. The log event `source.planned` says what a source would
+ * publish.
  *
  * @throws ConfigError with every validation error
  */
@@ -309,8 +310,13 @@ export async function verifySources(options: Omit<ConnectorsOptions, 'kafka'>): 
   const runtime = { clock: new NodeClock(), random: new NodeRandom() };
   const logger = resolveLogger(options);
   const problems: string[] = [];
-  for (const planned of await validateAndPlan(options))
-    if (planned.kind === 'source') problems.push(...(await verifySource(planned, runtime, logger)));
+  for (const planned of await validateAndPlan(options)) {
+    if (planned.kind !== 'source') continue;
+    const verdict = await verifySource(planned, runtime, logger);
+    problems.push(...verdict.problems);
+    for (const subject of verdict.plan)
+      logger.info({ event: 'source.planned', connector: planned.name, subject }, 'the source would publish');
+  }
   return problems;
 }
 

@@ -15,7 +15,7 @@ import { errorMessage } from '../toolkit/retry.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
 import { maskConnectorConfig } from '../plan/secrets.ts';
 import { probeSink, verifySink } from '../lifecycle/verify-sink.ts';
-import { verifySource } from '../lifecycle/source-calls.ts';
+import { probeSource, type SourceVerdict, verifySource } from '../lifecycle/source-calls.ts';
 import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { RestError } from './rest-error.ts';
@@ -87,10 +87,17 @@ interface ValidateOptions {
   readonly verifies: boolean;
   /** Also returns warnings, and the configs that differ from the stored ones, including masked ones. */
   readonly compares: boolean;
-  /** With `compares`, also tries the destination of a sink whose config differs. */
+  /** With `compares`, also tries the external system of a connector whose config differs. */
   readonly probes?: boolean;
   /** With `probes`: lists the destinations of other clusters instead of refusing them. `true` takes them. */
   readonly takeover?: string | undefined;
+}
+
+interface Verified {
+  /** By config. */
+  readonly errors: ReadonlyMap<string, readonly string[]>;
+  /** What a source would publish, if it can tell. */
+  readonly publishes?: readonly string[];
 }
 
 export class ConnectorPlugins {
@@ -143,7 +150,8 @@ export class ConnectorPlugins {
     const stored = this.#worker.connectors.get(name)?.config ?? {};
     const config = withStoredSecrets(submitted, stored);
     let errors = groupByConfig(await this.findErrors(name, config));
-    if (verifies && errors.size === 0) errors = await this.#verify(name, config);
+    let publishes: Verified['publishes'];
+    if (verifies && errors.size === 0) ({ errors, publishes } = await this.#verify(name, config));
     const changed = Object.keys({ ...stored, ...config }).filter(
       (key) => stored[key] !== toConfigString(config[key]),
     );
@@ -159,6 +167,13 @@ export class ConnectorPlugins {
       for (const reasons of this.#groupProblems(probed.warnings, planned, config).values())
         warnings.push(...reasons);
     }
+    if (probes && planned?.kind === 'source' && changed.length > 0) {
+      const { kafka, logger } = this.#worker.options;
+      const probed = this.#toVerified(await probeSource(planned, kafka.cluster, logger), planned, config);
+      // These do not prevent a change: its table can be created later, and the source checks again.
+      warnings.push(...[...probed.errors.values()].flat());
+      publishes = probed.publishes;
+    }
     const masked = maskConnectorConfig(submitted, this.#worker.options.plugins);
     const configs = toConfigInfos(found, masked, errors);
     const count = configs.reduce((sum, { value }) => sum + value.errors.length, 0);
@@ -168,6 +183,7 @@ export class ConnectorPlugins {
       groups: [GROUP],
       configs,
       ...(compares && { changed_configs: changed, warnings }),
+      ...(publishes && { publishes }),
       ...(takeover !== undefined && {
         foreign_destinations: foreign.map((each) => planned!.maskValues(each.name)),
       }),
@@ -185,13 +201,19 @@ export class ConnectorPlugins {
     }
   }
 
-  async #verify(name: string, config: RawConfig): Promise<ReadonlyMap<string, readonly string[]>> {
-    const { kafka } = this.#worker.options;
+  async #verify(name: string, config: RawConfig): Promise<Verified> {
+    const { kafka, logger } = this.#worker.options;
     const planned = await this.#worker.plan(name, config);
-    const found = await (planned.kind === 'sink'
-      ? verifySink(planned, kafka)
-      : verifySource(planned, kafka.cluster, this.#worker.options.logger));
-    return this.#groupProblems(found, planned, config);
+    return planned.kind === 'sink'
+      ? { errors: this.#groupProblems(await verifySink(planned, kafka), planned, config) }
+      : this.#toVerified(await verifySource(planned, kafka.cluster, logger), planned, config);
+  }
+
+  #toVerified({ problems, plan }: SourceVerdict, planned: PlannedSource, config: RawConfig): Verified {
+    const errors = this.#groupProblems(problems, planned, config);
+    if (planned.definition.verify === undefined) return { errors };
+    const isHidden = this.#findRevealing(planned, config) !== undefined;
+    return { errors, publishes: isHidden ? [] : plan.map(planned.maskValues) };
   }
 
   /** Returns the problems of a valid config, by the first config that each message names. */
@@ -200,20 +222,25 @@ export class ConnectorPlugins {
     planned: PlannedSink | PlannedSource,
     config: RawConfig,
   ): ReadonlyMap<string, readonly string[]> {
-    const { access } = this.#worker.options;
     const configDef = getConfigDef(planned.definition);
     const problems = Map.groupBy(found, (problem) => {
       const quoted = Array.from(problem.matchAll(/"([^"]+)"/g), ([, key]) => key!);
       return quoted.find((key) => Object.hasOwn(configDef, key)) ?? 'connector.class';
     });
-    // A message can quote a host or a user, also from a secret URL.
-    const revealing = Object.keys(config).find(
-      (key) => configDef[key]?.secret !== true && hasPlaceholder(toConfigString(config[key]) ?? ''),
-    );
-    if (revealing === undefined || !access.hidesResolvedValues)
+    const revealing = this.#findRevealing(planned, config);
+    if (revealing === undefined)
       return new Map(Array.from(problems, ([key, messages]) => [key, messages.map(planned.maskValues)]));
     const hidden = `The task would fail or wait. The reason is hidden because it could reveal the value of "${revealing}".`;
     return new Map(Array.from(problems.keys(), (key) => [key, [hidden]]));
+  }
+
+  /** Returns a config whose hidden value a message could quote, such as the host or the user of a URL. */
+  #findRevealing({ definition }: PlannedSink | PlannedSource, config: RawConfig): string | undefined {
+    if (!this.#worker.options.access.hidesResolvedValues) return undefined;
+    const configDef = getConfigDef(definition);
+    return Object.keys(config).find(
+      (key) => configDef[key]?.secret !== true && hasPlaceholder(toConfigString(config[key]) ?? ''),
+    );
   }
 
   /** Returns one message for each validation error. */

@@ -18,9 +18,9 @@ export interface Target {
   readonly connect: () => Promise<ConnectApi>;
   /** Without it, services get neither users nor env files. */
   readonly services?: ServiceTarget;
-  /** Whether a Moldau worker connects to the destination of each changed sink. Default: false. */
-  readonly probesSinks?: boolean;
-  /** With `probesSinks`: takes a sink's destination from another cluster, instead of refusing the sink. */
+  /** Whether a Moldau worker connects to the external system of each changed connector. Default: false. */
+  readonly probesConnectors?: boolean;
+  /** With `probesConnectors`: takes a sink's destination from another cluster, instead of refusing the sink. */
   readonly takesOver?: boolean;
   /** The options of each admin call. */
   readonly call?: { readonly signal?: AbortSignal; readonly timeout?: number };
@@ -36,6 +36,8 @@ export interface Change {
   readonly risks?: readonly string[];
   /** The running applications that the change can break, such as `group billing`. They need one too. */
   readonly breaks?: readonly string[];
+  /** What a source will publish, such as a table and its columns. A user at a terminal confirms it. */
+  readonly publishes?: readonly string[];
   /** If this is interrupted at any point, the next plan contains the rest. */
   readonly apply: () => Promise<unknown>;
 }

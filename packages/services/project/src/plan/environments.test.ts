@@ -40,7 +40,7 @@ async function startCluster(t: TestContext, directory: string) {
     kafka,
     api,
     plan: (text: string, takesOver = false) =>
-      planProject(readProject('moldau.yaml', { text }), { ...target, probesSinks: true, takesOver }),
+      planProject(readProject('moldau.yaml', { text }), { ...target, probesConnectors: true, takesOver }),
     async send(value: object) {
       await using producer = kafka.producer();
       await producer.send('clicks', { value: JSON.stringify(value) });

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { defineSource } from '@moldau/connect';
 import { createTestCa } from '@moldau/runtime/test-support';
 import { startTestTarget } from '../../test-support/test-target.ts';
 import { planProject, readProject } from '../index.ts';
@@ -24,7 +25,7 @@ void test('a plan tries the CA and the credentials of a changed sink', { skip },
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const { target } = await startTestTarget(t);
   const plan = (text: string) =>
-    planProject(readProject('moldau.yaml', { text }), { ...target, probesSinks: true });
+    planProject(readProject('moldau.yaml', { text }), { ...target, probesConnectors: true });
   const trust = { 'ssl.truststore.certificates': ca!.cert };
   const planSink = (config: object) =>
     plan(JSON.stringify({ connectors: { index: { topics: 'clicks', ...trust, ...config } } }));
@@ -86,7 +87,10 @@ void test('a plan shows placeholders and hosts, and sends no outside file before
     };
     const text = JSON.stringify({ connectors: { index } });
     return (
-      await planProject(readProject(join(project, 'moldau.yaml'), { text }), { ...target, probesSinks: true })
+      await planProject(readProject(join(project, 'moldau.yaml'), { text }), {
+        ...target,
+        probesConnectors: true,
+      })
     ).changes[0]!;
   };
   const outside = ['${file:../backup.key}', '${directory:..:backup.key}'];
@@ -102,4 +106,25 @@ void test('a plan shows placeholders and hosts, and sends no outside file before
   assert.deepEqual(received, []);
   assert.deepEqual((await plan('${file:own.key}')).risks, []);
   assert.notDeepEqual(received, []);
+});
+
+void test('a plan lists what a changed source would publish, unless it may contact nothing', async (t) => {
+  let calls = 0;
+  const source = defineSource({
+    name: 'tables',
+    doc: 'lists a table',
+    configDef: {},
+    async verify(_, addToPlan) {
+      calls++;
+      addToPlan('public.users: id, password_hash');
+      return ['A table is missing.'];
+    },
+    open: () => assert.fail('a plan starts no source'),
+  });
+  const { target } = await startTestTarget(t, [], [source]);
+  const project = readProject('moldau.yaml', { text: 'connectors: { db: { connector.class: tables } }' });
+  assert.deepEqual([(await planProject(project, target)).changes[0]!.publishes, calls], [undefined, 0]);
+  const { changes, notes } = await planProject(project, { ...target, probesConnectors: true });
+  assert.deepEqual(changes[0]!.publishes, ['public.users: id, password_hash']);
+  assert.deepEqual(notes, ['db: A table is missing.']);
 });

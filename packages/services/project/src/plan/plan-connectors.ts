@@ -25,6 +25,7 @@ interface Validation {
   readonly configs: readonly { readonly value: { name: string; errors: readonly string[] } | null }[];
   readonly warnings?: readonly string[];
   readonly changed_configs?: readonly string[];
+  readonly publishes?: readonly string[];
   readonly foreign_destinations?: readonly string[];
 }
 
@@ -58,7 +59,7 @@ export async function planConnectors({ connectors, inputs }: Project, target: Ta
     const readsOutside = inputs.some(
       ({ kind, name, isOutside }) => isOutside && kind === 'connector' && name === connector.name,
     );
-    const probes = target.probesSinks === true && !readsOutside;
+    const probes = target.probesConnectors === true && !readsOutside;
     const takesOver = probes && target.takesOver === true;
     const query = takesOver ? `${PROBE}&takeover=dry-run` : probes ? PROBE : '';
     const validation = await validate(toSubmitted(connector, stored), api, query);
@@ -102,6 +103,8 @@ async function planConnector(
   if (problems.length > 0) return { problems };
 
   const notes = (validation.warnings ?? []).map((warning) => `${name}: ${hideSecrets(warning, connector)}`);
+  const publishes = validation.publishes?.map((line) => hideSecrets(line, connector));
+  const change = { kind: 'connector', name, ...(publishes && { publishes }) } as const;
   const apply = () =>
     api.call('PUT', `${pathOf(name)}/config`, config).catch((error: unknown) => {
       if (error instanceof Error && statusOf(error) !== undefined)
@@ -114,7 +117,7 @@ async function planConnector(
       ...describeHosts(connector),
     ];
     const risks = former.filter((each) => looksEqual(config, each.config)).map(describeRename);
-    return { notes, changes: [{ action: 'create', kind: 'connector', name, details, risks, apply }] };
+    return { notes, changes: [{ action: 'create', ...change, details, risks, apply }] };
   }
   const changed =
     validation.changed_configs ??
@@ -126,7 +129,7 @@ async function planConnector(
     (key) => `${key in config ? (key in stored ? 'change' : 'add') : 'remove'} ${key}`,
   );
   details.push(...describeHosts(connector));
-  return { notes, changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
+  return { notes, changes: [{ action: 'update', ...change, details, apply }] };
 }
 
 /** The higher owner epoch stops the former owner's running sinks, and the new owner keeps them away. */

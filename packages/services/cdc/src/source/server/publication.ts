@@ -87,7 +87,8 @@ interface PublicationRow {
 const isTrusted = (role: string): string =>
   `(pg_has_role(${role}, current_user, 'member') or pg_has_role(${role}, 'pg_database_owner', 'member'))`;
 
-const KEY_INDEX = `pg_index i where i.indrelid = c.oid and i.indisvalid and i.indimmediate
+/** The `from` and `where` clauses for the key of the pg_class row `c`. */
+export const KEY_INDEX = `pg_index i where i.indrelid = c.oid and i.indisvalid and i.indimmediate
   and case c.relreplident when 'i' then i.indisreplident else i.indisprimary end`;
 
 /** PostgreSQL accepts only such an index for REPLICA IDENTITY USING INDEX. */

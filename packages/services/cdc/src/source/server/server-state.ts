@@ -25,6 +25,8 @@ export interface ServerState {
   readonly synchronousStandbys: string;
   /** `max_slot_wal_keep_size`, or null if it is unlimited. */
   readonly maxRetainedBytes: number | null;
+  /** True if the server ends an abandoned slot by another rule than that. */
+  readonly expiresSlots: boolean;
   /** True if the server has a physical standby that the stream can get ahead of. */
   readonly outrunsStandby: boolean;
   /** The number of fraction digits of the type `money`. */
@@ -43,6 +45,14 @@ export interface SlotState {
   readonly retainedBytes: number;
 }
 
+/**
+ * PostgreSQL 18 can invalidate an idle slot. Neon and Azure do not let users set a limit, but drop a slot
+ * themselves: Neon when it lags too far, and Azure when it is unused and the disk is nearly full.
+ */
+const EXPIRES_SLOTS = `coalesce(current_setting('idle_replication_slot_timeout', true), '0') <> '0'
+    or coalesce(current_setting('neon.logical_replication_max_snap_files', true), '-1') <> '-1'
+    or to_regrole('azure_pg_admin') is not null`;
+
 const SERVER_QUERY = `
 select current_setting('server_version_num')::int / 10000 as version, current_database() as database,
   current_setting('server_encoding') as encoding,
@@ -56,6 +66,7 @@ select current_setting('server_version_num')::int / 10000 as version, current_da
   current_setting('application_name') as "applicationName",
   current_setting('synchronous_standby_names') as "synchronousStandbys",
   pg_size_bytes(nullif(current_setting('max_slot_wal_keep_size', true), '-1'))::float8 as "maxRetainedBytes",
+  ${EXPIRES_SLOTS} as "expiresSlots",
   coalesce(current_setting('synchronized_standby_slots', true) = '', false)
     and exists (select from pg_replication_slots where slot_type = 'physical') as "outrunsStandby",
   scale(1::money::numeric) as "moneyScale"`;
@@ -147,8 +158,7 @@ export function findServerProblems(
 
 export function findServerWarnings(server: ServerState, config: CaptureConfig): string[] {
   const warnings = [
-    server.maxRetainedBytes === null &&
-      'The slot retains WAL without a limit while the source is stopped. To protect the disk, set max_slot_wal_keep_size.',
+    findMissingLimit(server),
     server.encoding === 'SQL_ASCII' &&
       'The database has the encoding SQL_ASCII. A value that is not valid UTF-8 sets its table aside.',
     server.exposesSuperuser &&
@@ -158,6 +168,16 @@ export function findServerWarnings(server: ServerState, config: CaptureConfig): 
       'The source can publish changes that a failover then loses. Name the slots of the standbys in synchronized_standby_slots.',
   ];
   return warnings.filter((warning) => typeof warning === 'string');
+}
+
+/** Returns the remedy if nothing limits the WAL that a slot retains. */
+export function findMissingLimit({ maxRetainedBytes, expiresSlots }: ServerState): string | undefined {
+  if (maxRetainedBytes !== null || expiresSlots) return undefined;
+  return (
+    "The server does not limit the WAL of a replication slot, so a stopped source would fill the database's " +
+    "disk. Choose a size that the disk can hold, and run: ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; " +
+    "Then run: SELECT pg_reload_conf(); On a hosted database, set that parameter with the provider's console or CLI."
+  );
 }
 
 /**
