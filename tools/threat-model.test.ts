@@ -9,7 +9,7 @@ const TEST_NAME = /\b(?:test|it)\(\s*(['"`])(.+?)\1/g;
 
 test('each claim of the threat model names a test that CI runs', () => {
   const tables = read('SECURITY.md').match(/(?:^\|.*\n)+/gm) ?? [];
-  assert.equal(tables.length, 6, 'each actor has a table');
+  assert.equal(tables.length, 8, 'each actor has a table');
   for (const claim of tables.flatMap((table) => table.trim().split('\n').slice(2))) {
     const links = [...claim.split('|')[2]!.matchAll(/\]\(([^\s)]+)(?: "([^"]+)")?\)/g)];
     assert.notEqual(links.length, 0, claim);

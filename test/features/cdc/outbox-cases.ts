@@ -72,7 +72,7 @@ export const CASES: CaseTable = {
     await f.sql(`create role ${f.name}_cdc login replication password 'a'`);
     const url = Object.assign(new URL(f.postgres.url(f.name)), { username: `${f.name}_cdc`, password: 'a' });
     const config = { 'connection.url': url.href, 'outbox.topics': name, 'table.exclude.list': '.*' };
-    const [problem] = await f.verify(config);
+    const problem = (await f.verify(config)).find((text) => text.includes('no outbox'));
     await f.sql(`set role ${f.name}; ${problem!.split(', run: ')[1]}`);
     assert.deepEqual(await f.verify(config), []);
     await f.start(config);

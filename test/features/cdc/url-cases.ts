@@ -18,10 +18,12 @@ const PG_HBA_LINES = {
 };
 /** The certificate does not have this address. */
 const OTHER_HOST = '127.0.0.2';
+/** It resolves to 127.0.0.1, but its text is not that of a loopback address. */
+const REMOTE_HOST = '127.1';
 const PASSWORD = 's3cret';
 
 const CONNECTS = /^connected$/;
-const NO_TLS = /Cannot use TLS.*does not support SSL/;
+const NO_TLS = /Cannot use TLS.*does not support SSL.*sslmode=disable/;
 const UNTRUSTED = /Cannot use TLS.*certificate.*sslrootcert/;
 const UNBOUND = /Cannot use TLS.*channel binding/;
 const DENIED = /no pg_hba.conf entry/;
@@ -55,6 +57,8 @@ export const CASES: CaseTable = {
     await server.restart();
     await check(f, [
       ['plain', '', CONNECTS],
+      ['plain', '', NO_TLS, REMOTE_HOST],
+      ['plain', 'sslmode=disable', CONNECTS, REMOTE_HOST],
       ['plain', 'schema=public&pgbouncer=true&target_session_attrs=read-write', CONNECTS],
       ['plain', 'channel_binding=prefer', CONNECTS],
       ['plain', 'channel_binding=require', NO_TLS],
@@ -66,6 +70,10 @@ export const CASES: CaseTable = {
     await server.restart();
     await check(f, [
       ['tls', '', CONNECTS],
+      ['tls', '', UNTRUSTED, REMOTE_HOST],
+      ['plain', '', UNTRUSTED, REMOTE_HOST],
+      ['tls', trusted, /Cannot use TLS.*Use a host name that the certificate has/s, REMOTE_HOST],
+      ['tls', `sslmode=no-verify&${trusted}`, CONNECTS, REMOTE_HOST],
       ['plain', '', CONNECTS],
       ['plain', 'sslmode=disable', CONNECTS],
       ['tls', 'sslmode=disable', DENIED],

@@ -98,7 +98,7 @@ const cluster = defineProcedure({
   async run(site, blocks) {
     const { host } = site;
     await startKubernetes(site);
-    await host.sh(`export DATABASE_URL=${DATABASE_URL}; ${WRITE_S3_ENV}`);
+    await host.sh(`export DATABASE_URL='${DATABASE_URL}?sslmode=disable'; ${WRITE_S3_ENV}`);
     for (const block of [blocks.namespace, blocks.storeSecrets, blocks.postgres]) await host.run(block);
     await host.sh(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key -out ca.crt -subj /CN=moldau \\
         -addext 'subjectAltName=DNS:moldau.streaming.svc.cluster.local,DNS:*.moldau-brokers.streaming.svc.cluster.local'
