@@ -20,7 +20,7 @@ export interface Target {
   readonly services?: ServiceTarget;
   /** Whether a Moldau worker connects to the external system of each changed connector. Default: false. */
   readonly probesConnectors?: boolean;
-  /** With `probesConnectors`: takes a sink's destination from another cluster, instead of refusing the sink. */
+  /** With `probesConnectors`: takes a sink's destination from another cluster, instead of refusing it. */
   readonly takesOver?: boolean;
   /** The options of each admin call. */
   readonly call?: { readonly signal?: AbortSignal; readonly timeout?: number };
