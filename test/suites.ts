@@ -38,7 +38,7 @@ const STORED_DATA = FIXTURE_INDEX.fixtures
   .flatMap((fixture) => fixture.parts.map((part) => caseName(fixture, part)))
   .join();
 const CDC_IN_GATE = 'stream,snapshots,faults';
-const CDC_WITH_OWN_PROCESSES = 'debezium,recovery,search,replicas,servers,urls,commands,safety';
+const CDC_WITH_OWN_PROCESSES = 'debezium,recovery,search,replicas,servers,urls,poolers,commands,safety';
 /** Together, the two sequences have every operation and kind of worker. `deploy` kills the shop. */
 const SHORT_APPLICATION = '--seed 1 --interval 6000';
 const APPLICATION_IN_GATE =
@@ -478,7 +478,7 @@ export const SUITES: Suites = {
     usesRelease: true,
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
     needs: `micromamba, ${JAVA}`,
-    installs: ['release', 'postgres-14', 'postgres-17', 'postgres-18', 'opensearch', 'debezium'],
+    installs: ['release', 'postgres-14', 'postgres-17', 'postgres-18', 'opensearch', 'debezium', 'pgbouncer'],
     runs: [
       ['ci', 80, `--short --seed 1 --only ${CDC_IN_GATE}`, ['release', 'postgres-18']],
       ['wide', 130, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
@@ -501,6 +501,7 @@ export const SUITES: Suites = {
           'postgres-18',
           'opensearch',
           'debezium',
+          'pgbouncer',
         ],
       ],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],

@@ -36,6 +36,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   fidelity: () => import('./fidelity-cases.ts'),
   servers: () => import('./server-cases.ts'),
   urls: () => import('./url-cases.ts'),
+  poolers: () => import('./poolers/pooler-cases.ts'),
   debezium: () => import('./debezium/debezium-cases.ts'),
   faults: () => import('./fault-cases.ts'),
 };

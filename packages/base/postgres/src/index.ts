@@ -2,5 +2,12 @@
 // the driver, so a config can be validated without it.
 
 export { enforceChannelBinding } from './channel-binding.ts';
+export {
+  cancelKeyPid,
+  type CheckedConnection,
+  hasOwnSession,
+  SHARED_SESSION_ADVICE,
+  withholdApplicationName,
+} from './has-own-session.ts';
 export { parsePostgresUrl, type PostgresUrl, PostgresUrlError, SSL_MODES } from './postgres-url.ts';
 export { connectToServer, findTlsAdvice, loadServers, type PostgresServer, sqlState } from './servers.ts';

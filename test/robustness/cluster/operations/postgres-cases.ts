@@ -1,53 +1,15 @@
 // PostgreSQL that is configured unsafely, or is reached through a pooler.
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { freePort } from '@moldau/runtime/test-support';
-import { debianCommand } from '../../../harness/missing-tool.ts';
+import { type PgBouncer, startPgBouncer, withUnchangedSessions } from '../../../harness/pgbouncer.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
-const PROGRAM = '/usr/sbin/pgbouncer';
+const POOLER_ERROR = /pooler in transaction or statement mode.*direct URL.*pool_mode = session/s;
 
-/** A real PgBouncer in front of a case's PostgreSQL. Installed from Debian if it is missing. */
-interface PgBouncer extends Disposable {
-  /** Returns the URL of the case's database through the named pool. */
-  poolUrl(pool: string): string;
-}
-
-/** @param pools PgBouncer's parameters for each pool, such as `pool_mode=session` */
-async function startPgBouncer(
-  deployment: Deployment,
+function startPooler(
+  { url, directory }: Deployment,
   pools: Readonly<Record<string, string>>,
 ): Promise<PgBouncer> {
-  await debianCommand(PROGRAM);
-  const port = await freePort();
-  const target = `host=127.0.0.1 port=${deployment.postgres.primaryPort} user=postgres dbname=${deployment.database}`;
-  const config = join(deployment.directory, 'pgbouncer.ini');
-  const lines = [
-    '[databases]',
-    ...Object.entries(pools).map(([name, parameters]) => `${name} = ${target} ${parameters}`),
-    '[pgbouncer]',
-    'listen_addr = 127.0.0.1',
-    `listen_port = ${port}`,
-    'unix_socket_dir =',
-    'auth_type = any',
-  ];
-  await writeFile(config, `${lines.join('\n')}\n`);
-  const child = spawn(PROGRAM, ['-u', 'postgres', config], { stdio: 'ignore' });
-  const stop = (): void => void child.kill('SIGKILL');
-  process.once('exit', stop);
-  const poolUrl = (pool: string): string => deployment.databaseUrl(pool, [port]);
-  await until('PgBouncer accepts connections', async () => {
-    if (child.exitCode !== null) throw new Error(`PgBouncer exited with status ${child.exitCode}`);
-    return (
-      (await promisify(execFile)('pg_isready', ['-d', poolUrl(Object.keys(pools)[0]!)]).catch(
-        () => false,
-      )) !== false
-    );
-  });
-  return { poolUrl, [Symbol.dispose]: stop };
+  return startPgBouncer({ url, directory, pools });
 }
 
 export const POSTGRES_CASES: readonly OperationsCase[] = [
@@ -78,15 +40,27 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
   {
     name: 'pgbouncer-transaction',
     async run(deployment) {
-      using pooler = await startPgBouncer(deployment, {
+      using pooler = await startPooler(deployment, {
         session: 'pool_mode=session',
         transaction: 'pool_mode=transaction',
         statement: 'pool_mode=statement',
       });
-      for (const mode of ['transaction', 'statement']) {
-        const log = await deployment.failedStart(mode, { url: pooler.poolUrl(mode) });
-        assert.match(log, /pooler in transaction or statement mode.*pool_mode = session/);
-      }
+      assert.match(
+        await deployment.failedStart('statement', { url: pooler.poolUrl('statement') }),
+        POOLER_ERROR,
+      );
+      const url = pooler.poolUrl('transaction');
+      await withUnchangedSessions(url, async () => {
+        assert.match(await deployment.failedStart('transaction', { url }), POOLER_ERROR);
+        for (const args of [
+          ['status', '--cluster', url],
+          ['identity', '--cluster', url],
+          ['decommission', '1', '--yes', '--cluster', url],
+          ['verify', ...deployment.clusterFlags(url)],
+          ['repair', 't', '0', ...deployment.clusterFlags(url)],
+        ])
+          assert.match((await deployment.cli('cluster', ...args)).stderr, POOLER_ERROR, args.join(' '));
+      });
       const broker = await deployment.startBroker('session', { url: pooler.poolUrl('session') });
       await deployment.createTopic(broker, 't');
       await deployment.produce(broker, 't', numberedValues(0, 10));
@@ -110,7 +84,7 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
       await deployment.sql('alter role limited connection limit 16');
       await started;
 
-      using pooler = await startPgBouncer(deployment, { small: 'pool_mode=session pool_size=3' });
+      using pooler = await startPooler(deployment, { small: 'pool_mode=session pool_size=3' });
       const third = await deployment.broker('c', { url: pooler.poolUrl('small') });
       third.start().catch(() => {});
       await until('the third broker names the pool', () => /Only 3 of 8.*default_pool_size/.test(third.log));

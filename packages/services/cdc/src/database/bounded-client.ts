@@ -12,7 +12,7 @@
 
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { enforceChannelBinding } from '@moldau/postgres';
+import { enforceChannelBinding, withholdApplicationName } from '@moldau/postgres';
 import type { Client, ClientConfig } from 'pg';
 
 /** The largest payload that reaches the driver completely. No larger record can be published. */
@@ -32,16 +32,21 @@ const [AUTHENTICATION, COPY_DATA, DATA_ROW, ERROR, NOTICE, READY_FOR_QUERY, ROW_
 
 export interface BoundedClient extends Client {
   readonly limiter: MessageLimiter;
+  /** The client's user must set it, unless this is a replication connection, which no pooler shares. */
+  readonly applicationName: string;
 }
 
 /** Extends the driver's class, which is loaded on demand. */
 export function withBounds(base: typeof Client): new (config?: ClientConfig) => BoundedClient {
   return class extends base {
     readonly limiter: MessageLimiter;
+    readonly applicationName: string;
 
-    constructor(config?: ClientConfig) {
+    constructor(config?: ClientConfig & { readonly replication?: string }) {
       super(config);
       enforceChannelBinding(this, config);
+      this.applicationName =
+        config?.replication === 'database' ? (config.application_name ?? '') : withholdApplicationName(this);
       const parser = new EventEmitter();
       this.limiter = new MessageLimiter((bytes) => parser.emit('data', bytes));
       // The driver calls this method with the socket, or with the TLS stream after the handshake.

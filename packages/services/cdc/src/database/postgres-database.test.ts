@@ -45,6 +45,16 @@ test(
   },
 );
 
+test('a direct connection shows its name between transactions', { skip: testDb.missing }, async (t) => {
+  const database = await PostgresDatabase.open({
+    url: parseConnectionUrl(`${testDb.url}?application_name=idle`),
+  });
+  t.after(() => database.close());
+  const count = 'select from pg_stat_activity where application_name = $1 and state = $2';
+  const { rowCount } = await database.use(() => database.use((other) => other(count, ['idle', 'idle'])));
+  assert.equal(rowCount, 1);
+});
+
 test('names the disk space as the cause of a partial write', { skip: testDb.missing }, async () => {
   const url = parseConnectionUrl(testDb.url.replace('postgres@', ''));
   const database = await PostgresDatabase.open({ url, user: 'postgres' });

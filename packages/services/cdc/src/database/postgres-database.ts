@@ -10,6 +10,8 @@
 // - Every driver error passes through classifyError() before it leaves this module. Errors that the caller's
 //   code throws pass through unchanged.
 // - If the callback of use() fails, its connection is closed, so no transaction stays open.
+// - No state outlasts a transaction, because a pooler can lend the session to another client. Callers use
+//   `set local` and transaction-level advisory locks.
 
 import {
   type AllowedPaths,
@@ -22,6 +24,7 @@ import {
   RetriableError,
 } from '@moldau/connect/toolkit';
 import {
+  cancelKeyPid,
   connectToServer,
   findTlsAdvice,
   loadServers,
@@ -32,6 +35,7 @@ import {
 import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { type BoundedClient, ResponseTooLargeError, withBounds } from './bounded-client.ts';
 import { checkDatabaseAccess } from './cluster-database.ts';
+import { TransactionSettings } from './transaction-settings.ts';
 import { secureSearchPath } from './trusted-owners.ts';
 
 /**
@@ -47,9 +51,13 @@ const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
  */
 const RETRIABLE_STATES = /^(?:08|25|26|40|53|55006|57|58)/;
 const LOCK_NOT_AVAILABLE = '55P03';
-/** It exceeds the default deadlock_timeout, after which autovacuum releases its lock. */
-const LIMIT_LOCK_WAITS =
-  "select set_config('lock_timeout', '2s', false) where current_setting('lock_timeout') = '0'";
+/**
+ * Setting a path checks its syntax. A direct connection, whose cancel key names its backend, also shows its
+ * name between transactions.
+ */
+const INITIALIZE = `select
+  pg_catalog.set_config('search_path', coalesce($1, pg_catalog.current_setting('search_path')), true) as path,
+  pg_catalog.set_config('application_name', $2, pg_catalog.pg_backend_pid() is distinct from $3::pg_catalog.int4)`;
 const QUERY_CANCELED = '57014';
 /** With a detail, these name the views that keep a column from being dropped or retyped. */
 const DEPENDENCY_STATES = /^(?:2BP01|0A000)/;
@@ -94,7 +102,7 @@ const READ_ONLY_TRANSACTION = '25006';
 export class PostgresDatabase {
   readonly #servers: readonly PostgresServer<Pool>[];
   readonly #searchPath: string | undefined;
-  readonly #initialized = new WeakSet<PoolClient>();
+  readonly #settings = new WeakMap<PoolClient, TransactionSettings>();
   #currentServer = 0;
 
   private constructor(servers: readonly PostgresServer<Pool>[], searchPath: string | undefined) {
@@ -132,27 +140,33 @@ export class PostgresDatabase {
   /** Runs `work` with exclusive use of one connection. */
   async use<T>(work: (query: Query) => Promise<T>): Promise<T> {
     const { connection, address, server } = await this.#connect();
+    let settings = this.#settings.get(connection);
     const query: Query = (text, values) =>
-      connection.query(text, values as unknown[] | undefined).catch((error: unknown) => {
-        // This server is read-only, usually because it is a standby. The next call of use() tries the next
-        // server first.
-        if (sqlState(error) === READ_ONLY_TRANSACTION)
-          this.#currentServer = (server + 1) % this.#servers.length;
-        throw classifyError(error, address, 'query');
-      });
+      (settings?.query(text, values) ?? connection.query(text, values as unknown[] | undefined)).catch(
+        (error: unknown) => {
+          // This server is read-only, usually because it is a standby. The next call of use() tries the next
+          // server first.
+          if (sqlState(error) === READ_ONLY_TRANSACTION)
+            this.#currentServer = (server + 1) % this.#servers.length;
+          throw classifyError(error, address, 'query');
+        },
+      );
     let failed = true;
     try {
-      if (!this.#initialized.has(connection)) {
-        await checkDatabaseAccess(connection as PoolClient & BoundedClient).catch((error: unknown) => {
+      if (settings === undefined) {
+        const client = connection as PoolClient & BoundedClient;
+        await checkDatabaseAccess(client).catch((error: unknown) => {
           throw classifyError(error, address, 'connect');
         });
-        if (this.#searchPath !== undefined)
-          await query("select pg_catalog.set_config('search_path', $1, false)", [this.#searchPath]).catch(
-            rethrowAsConnectorFailure,
-          );
-        await secureSearchPath(query);
-        await query(LIMIT_LOCK_WAITS);
-        this.#initialized.add(connection);
+        const { applicationName } = client;
+        const { rows } = await query<{ path: string }>(INITIALIZE, [
+          this.#searchPath ?? null,
+          applicationName,
+          cancelKeyPid(client),
+        ]).catch(rethrowAsConnectorFailure);
+        const searchPath = await secureSearchPath(query, rows[0]!.path);
+        settings = new TransactionSettings(await import('pg'), client, { searchPath, applicationName });
+        this.#settings.set(connection, settings);
       }
       const result = await work(query);
       failed = false;

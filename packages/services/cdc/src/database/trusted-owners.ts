@@ -60,20 +60,19 @@ export async function checkOwnSchema(query: Query): Promise<void> {
 }
 
 /**
- * Checks the schema that "$user" names in the session's search path. If that schema is missing, removes the
- * entry, because another role could create it at any time.
+ * Checks the schema that "$user" names in a search path, and returns the path to use. If that schema is
+ * missing, the result lacks the entry, because another role could create it at any time.
  *
  * @throws ConnectorFailure if the schema belongs to another role
  */
-export async function secureSearchPath(query: Query): Promise<void> {
-  const setting = await query<{ search_path: string }>('show search_path');
-  const entries = setting.rows[0]!.search_path.split(',');
+export async function secureSearchPath(query: Query, searchPath: string): Promise<string> {
+  const entries = searchPath.split(',');
   const others = entries.filter((entry) => !/^\s*"?\$user"?\s*$/i.test(entry));
-  if (others.length === entries.length) return;
+  if (others.length === entries.length) return searchPath;
   const { rows } = await query<OwnedObject>(`${SCHEMA_QUERY} current_user`);
-  if (rows[0] === undefined)
-    await query("select pg_catalog.set_config('search_path', $1, false)", [others.join(',')]);
-  else requireTrustedOwner('schema', rows[0], 'Set "currentSchema" in "connection.url"');
+  if (rows[0] === undefined) return others.join(',');
+  requireTrustedOwner('schema', rows[0], 'Set "currentSchema" in "connection.url"');
+  return searchPath;
 }
 
 function requireTrustedOwner(kind: 'schema' | 'table', object: OwnedObject, alternative: string): void {

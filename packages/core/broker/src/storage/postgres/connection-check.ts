@@ -1,13 +1,9 @@
-// Checks at startup that PostgreSQL, and any pooler in front of it, provides what a broker needs: enough
-// connections, each with a server session of its own.
-//
-// Prepared statements, LISTEN and the broker's `synchronous_commit` setting are session state. A pooler in
-// transaction or statement mode silently moves a client between sessions. The checks observe behavior instead
-// of reading a config, so they work for any pooler.
+// Checks at startup that PostgreSQL, and any pooler in front of it, provides enough connections for a broker.
+// The check opens them instead of reading a config, so it works for any pooler.
 //
 // Invariants: every connection that is opened here is closed. A problem that only an operator can fix is
 // reported as a DatabaseError with code `NON_RETRIABLE`.
-import { type Connect, type Connection, DatabaseError, type Statement } from './database.ts';
+import { type Connect, DatabaseError, type Statement } from './database.ts';
 
 /** Five pooled connections, plus one each for commits, lease renewal and LISTEN. */
 export const CONNECTIONS_PER_PROCESS = 8;
@@ -15,7 +11,7 @@ export const CONNECTIONS_PER_PROCESS = 8;
 const TOO_MANY_CONNECTIONS = '53300';
 
 const statement = (text: string): Statement => ({ name: '', text });
-const BACKEND = statement('select pg_backend_pid() as pid');
+const PING = statement('select 1');
 /**
  * Selects the lowest connection limit that applies to this role and database. Only `max_connections` applies
  * to superusers.
@@ -59,16 +55,10 @@ export async function checkConnections(database: string, connect: Connect): Prom
     const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) {
       // If the first connection is dead too, this is an outage and not a limit.
-      await connections[0]!.query(BACKEND).catch((cause: unknown) => {
+      await connections[0]!.query(PING).catch((cause: unknown) => {
         throw new DatabaseError('UNAVAILABLE', (cause as Error).message, { cause });
       });
       throw tooFewConnections(database, connections.length, limit, failed.reason as DatabaseError);
-    }
-    if (!(await hasOwnSessions(connections))) {
-      throw new DatabaseError(
-        'NON_RETRIABLE',
-        `PostgreSQL ${database} is reached through a connection pooler in transaction or statement mode, such as PgBouncer with pool_mode = transaction. Moldau needs a server session for each connection. Set pool_mode = session, or connect to PostgreSQL directly.`,
-      );
     }
     return limit;
   } finally {
@@ -95,22 +85,4 @@ function tooFewConnections(
     `Only ${opened} of ${CONNECTIONS_PER_PROCESS} connections to PostgreSQL ${database} could be opened. ${advice} to at least ${CONNECTIONS_PER_PROCESS} for each Moldau process. Cause: ${cause.message}`,
     { cause, sqlState: cause.sqlState },
   );
-}
-
-/**
- * Returns true if each connection has a server session of its own. Sessions are identified by their backend
- * process ID.
- *
- * A pooler that reuses the most recent session gives two connections the same ID. A pooler that rotates its
- * sessions gives one connection different IDs. Querying the connections in order and then in reverse order
- * detects both kinds of pooler.
- */
-async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
-  const backends = new Map<Connection, number>();
-  for (const connection of [...connections, ...connections.toReversed()]) {
-    const { pid } = (await connection.query<{ pid: number }>(BACKEND))[0]!;
-    if ((backends.get(connection) ?? pid) !== pid) return false;
-    backends.set(connection, pid);
-  }
-  return new Set(backends.values()).size === connections.length;
 }

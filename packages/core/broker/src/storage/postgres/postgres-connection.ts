@@ -9,10 +9,21 @@
 //   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
 //
 // Invariants:
+// - The connection has a server session to itself, for its settings, prepared statements, advisory lock and
+//   LISTEN. A pooler that shares its sessions is refused before anything is set.
 // - A statement succeeds only after the server, and its synchronous standby if any, has committed. If the
 //   wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module then
 //   throws a DatabaseError with code `OUTCOME_UNKNOWN`.
-import { connectToServer, enforceChannelBinding, findTlsAdvice, type PostgresServer } from '@moldau/postgres';
+import {
+  type CheckedConnection,
+  connectToServer,
+  enforceChannelBinding,
+  findTlsAdvice,
+  hasOwnSession,
+  type PostgresServer,
+  SHARED_SESSION_ADVICE,
+  withholdApplicationName,
+} from '@moldau/postgres';
 import type { Clock } from '@moldau/runtime';
 import { Client, type ClientConfig, type CustomTypesConfig, type QueryResult, types } from 'pg';
 import {
@@ -34,7 +45,7 @@ const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
 
 /** One way to connect to a server. */
 interface Route {
-  readonly name: string;
+  readonly server: PostgresServer;
   readonly config: ClientConfig;
 }
 
@@ -78,6 +89,7 @@ const BEGIN_SESSION = {
   text: `select set_config('search_path', $1, false), set_config('statement_timeout', $2, false),
     set_config('idle_in_transaction_session_timeout', $3, false),
     set_config('default_transaction_isolation', 'read committed', false),
+    set_config('application_name', $4, false),
     -- A plan's estimated cost grows with the tables, until each execution would be compiled.
     set_config('jit', 'off', false),
     set_config('bytea_output', 'hex', false), ${SET_SYNCHRONOUS_COMMIT}, pg_is_in_recovery() as standby,
@@ -104,13 +116,12 @@ export async function connectPostgres(
   config: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
-  const { name } = server;
   try {
     return await connectToServer(server, (route) =>
-      connectWithPasswordFile({ name, config: route }, config, ordered),
+      connectWithPasswordFile({ server, config: route }, config, ordered),
     );
   } catch (error) {
-    throw connectionError(name, error);
+    throw connectionError(server.name, error);
   }
 }
 
@@ -238,28 +249,23 @@ async function connectWithPasswordFile(
 }
 
 async function connectTo(
-  { name, config }: Route,
+  route: Route,
   connectionConfig: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
-  const client = new Client({
-    ...config,
-    pipeline: ordered,
-    keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
-    connectionTimeoutMillis: connectionConfig.connectMs,
-    types: PARSERS,
-  });
-  enforceChannelBinding(client, config);
-  sendLargeParametersDirectly(client);
-  const connection = new PostgresConnection(name, client, connectionConfig, ordered);
+  const { name } = route.server;
+  const open = (): Promise<PostgresConnection> => openConnection(route, connectionConfig, ordered);
+  const connection = await open();
   try {
-    await client.connect();
+    if (!(await hasOwnSession(route.server, connection, open)))
+      throw new DatabaseError('NON_RETRIABLE', `PostgreSQL ${name} ${SHARED_SESSION_ADVICE}`);
     const { schema, statementMs } = connectionConfig;
     const [session] = await connection
       .query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [
         schema,
         statementMs,
         IDLE_IN_TRANSACTION_MS,
+        route.config.application_name ?? '',
       ])
       .catch((error: DatabaseError) => {
         if (error.sqlState !== SERIALIZABLE_ON_STANDBY) throw error;
@@ -280,7 +286,33 @@ async function connectTo(
   }
 }
 
-class PostgresConnection implements Connection {
+/** Connects, and runs no statement. */
+async function openConnection(
+  { server, config }: Route,
+  connectionConfig: ConnectionConfig,
+  ordered: boolean,
+): Promise<PostgresConnection> {
+  const client = new Client({
+    ...config,
+    pipeline: ordered,
+    keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
+    connectionTimeoutMillis: connectionConfig.connectMs,
+    types: PARSERS,
+  });
+  enforceChannelBinding(client, config);
+  sendLargeParametersDirectly(client);
+  withholdApplicationName(client);
+  const connection = new PostgresConnection(server.name, client, connectionConfig, ordered);
+  try {
+    await client.connect();
+    return connection;
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
+}
+
+class PostgresConnection implements Connection, CheckedConnection {
   readonly #database: string;
   readonly #client: Client;
   readonly #clock: Clock;
@@ -331,6 +363,14 @@ class PostgresConnection implements Connection {
     const result = await this.#run(statement, values);
     // A multi-statement text returns several results, which no caller needs.
     return Array.isArray(result) ? [] : (result.rows as Row[]);
+  }
+
+  get client(): Client {
+    return this.#client;
+  }
+
+  run(text: string): Promise<QueryResult> {
+    return this.#run({ name: '', text }, []);
   }
 
   async commit(): Promise<void> {

@@ -280,7 +280,7 @@ export class ConnectionPool {
 }
 
 /**
- * Checks that the URL lists one primary, and that server's connection limit and pooler mode. Call this before
+ * Checks that the URL lists one primary, and that server's connection limit. Call this before
  * `openPostgres`.
  * @throws DatabaseError
  */

@@ -3,11 +3,20 @@
 //
 // Invariants:
 // - Every connection has the same output settings, so a snapshot and the stream give a value the same text.
+// - Every connection has a server session to itself. A pooler that shares its sessions is refused before
+//   anything is set.
 // - Names in a statement never resolve through a schema that another user can write to.
 // - A driver error leaves this module as a RetriableError or a ConnectorFailure, with itself as the cause.
 
-import { RetriableError } from '@moldau/connect/toolkit';
-import { connectToServer, type PostgresServer, sqlState } from '@moldau/postgres';
+import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
+import {
+  type CheckedConnection,
+  connectToServer,
+  hasOwnSession,
+  type PostgresServer,
+  SHARED_SESSION_ADVICE,
+  sqlState,
+} from '@moldau/postgres';
 import type { Client, ClientConfig, Query, QueryArrayConfig, QueryResultRow, Submittable } from 'pg';
 import { type BoundedClient, withBounds } from '../../database/bounded-client.ts';
 import { checkDatabaseAccess } from '../../database/cluster-database.ts';
@@ -32,8 +41,9 @@ const SETTINGS = Object.entries({
   .map(([name, value]) => `('${name}', '${value}')`)
   .join(', ');
 /** An older server lacks some of the settings. */
-const APPLY_SETTINGS = `select pg_catalog.set_config(name, value, false)
-  from (values ${SETTINGS}) as s(name, value) where pg_catalog.current_setting(name, true) is not null`;
+const applySettingsSql = (quotedName: string): string => `select pg_catalog.set_config(name, value, false)
+  from (values ${SETTINGS}, ('application_name', ${quotedName})) as s(name, value)
+  where pg_catalog.current_setting(name, true) is not null`;
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
 
 export type TextRow = (string | null)[];
@@ -126,10 +136,17 @@ export class Server implements Disposable {
   /** @throws RetriableError or ConnectorFailure */
   async connect(kind: 'sql' | 'replication' = 'sql'): Promise<Connection> {
     if (this.#primary !== undefined) return await this.#open(this.#primary, kind);
+    const connection = await this.#findPrimary();
+    if (kind === 'sql') return connection;
+    connection.close();
+    return await this.connect(kind);
+  }
+
+  async #findPrimary(): Promise<Connection> {
     let failure: unknown;
     for (const server of await describeServers(this.#options))
       try {
-        const connection = await this.#open(server, kind);
+        const connection = await this.#open(server, 'sql');
         const [row] = await connection.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
         if (!row!.standby) {
           this.#primary = server;
@@ -173,11 +190,21 @@ export class Server implements Disposable {
       await checkDatabaseAccess(client);
       return client;
     };
-    const client = await connectToServer(server, connect).catch((error: unknown) => {
+    const open = async (): Promise<CheckedConnection & { readonly client: BoundedClient }> => {
+      const client = await connectToServer(server, connect);
+      return { client, run: (text) => client.query(text), close: () => void client.end().catch(() => {}) };
+    };
+    const fail = (error: unknown): never => {
       throw classifyError(error, server.name, 'connect');
-    });
-    const connection = new Connection(pg, client, server.name);
-    await connection.query(APPLY_SETTINGS);
+    };
+    const opened = await open().catch(fail);
+    // A replication connection follows one that has passed, and a server has few of them to spare.
+    if (kind === 'sql' && !(await hasOwnSession(server, opened, open).catch(fail))) {
+      opened.close();
+      throw new ConnectorFailure(`PostgreSQL at ${server.name} ${SHARED_SESSION_ADVICE}`);
+    }
+    const connection = new Connection(pg, opened.client, server.name);
+    await connection.query(applySettingsSql(pg.escapeLiteral(opened.client.applicationName)));
     return connection;
   }
 }
