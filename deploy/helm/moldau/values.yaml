@@ -44,9 +44,9 @@ local:
 cluster:
   # If a version needs a full restart, upgrade with 0, and scale up when all pods have stopped.
   replicas: 3
-  # Required. The Secret with the PostgreSQL URL, postgres://user:password@host/database. The brokers verify
-  # the server's certificate. For a private CA, mount its file with extraVolumes and extraVolumeMounts, and add
-  # ?sslrootcert=PATH. For a server without TLS, add ?sslmode=disable.
+  # Required. The Secret with the PostgreSQL URL, postgres://user:password@host/database. The brokers
+  # verify the server's certificate. For a private CA, mount its file with extraVolumes and extraVolumeMounts,
+  # and add ?sslrootcert=PATH. For a server without TLS, add ?sslmode=disable.
   postgresSecret:
     name: ''
     key: url

@@ -19,7 +19,7 @@ import {
 import { resolveScheduleId, type ScheduleRequest, toScheduleRecord } from '../producer/scheduled-records.ts';
 import type { BytesWithoutId } from '../serde/serde.ts';
 
-/** The default outbox, which the source creates. Its function takes such a record, and writes to its table. */
+/** The default outbox, which the source creates. Its function writes such a record to its table. */
 export const OUTBOX_SCHEMA = '_moldau_outbox';
 export const OUTBOX_TABLE = `${OUTBOX_SCHEMA}.messages`;
 export const OUTBOX_FUNCTION = `${OUTBOX_SCHEMA}.send`;

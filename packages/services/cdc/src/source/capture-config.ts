@@ -129,7 +129,7 @@ export class CaptureConfig {
     return this.configs['outbox.topics'] !== undefined && this.configs['outbox.table'] === undefined;
   }
 
-  /** True if logical messages are outbox events too. Every role can emit them, so no wildcard selects them. */
+  /** True if logical messages are outbox events too. Any role can emit them, so no wildcard counts. */
   get hasOutboxMessages(): boolean {
     const { 'outbox.topics': topics, 'message.prefix.include.list': prefixes = [] } = this.configs;
     return topics !== undefined && prefixes.some((pattern) => textOf(pattern) === OUTBOX_PREFIX);

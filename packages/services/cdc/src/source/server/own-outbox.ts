@@ -40,7 +40,7 @@ const DEFINITION = [
 interface OutboxState {
   readonly hasSchema: boolean;
   readonly hasTable: boolean;
-  /** An owner of the schema or of the table who can neither act as the source's user nor owns the database. */
+  /** An owner of the schema or the table who is not trusted, in the sense of publication.ts. */
   readonly foreignOwner: string | null;
   readonly mayCreate: boolean;
   /** Null if the publication does not exist. */
