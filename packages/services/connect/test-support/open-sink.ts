@@ -6,6 +6,7 @@ import type { TopicPartition } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import type { DryRun } from '../src/api/connector.ts';
+import type { SharedTransaction } from '../src/api/round-api.ts';
 import type {
   BufferingSinkWriter,
   Ownership,
@@ -63,11 +64,34 @@ export async function openSink(
     produced,
     resetOffsets: async (partitions, ownership = { claim: () => undefined, verify: async () => {} }) =>
       definition.resetOffsets?.(context, partitions, () => ownership),
-    openPartition: (...args) => sink.openPartition(...args),
+    openPartition: async (...args) => commitEachCall(await sink.openPartition(...args), sink.transaction),
     listSetAside: () => sink.listSetAside?.() ?? [],
     findWarning: () => sink.findWarning?.(),
     close: async () => sink.close?.(),
   };
+}
+
+/** Makes each write of a replica a round of its own, as the runtime does for records of an unknown source. */
+function commitEachCall(
+  writer: PartitionWriter,
+  transaction: SharedTransaction | undefined,
+): PartitionWriter {
+  if (transaction === undefined) return writer;
+  const flush = writer.flush.bind(writer);
+  const undoInserts = writer.undoInserts!.bind(writer);
+  const commit = async <T>(writing: Promise<T>): Promise<T> => {
+    const [result] = await Promise.allSettled([writing]);
+    await transaction.commit(false).catch(async (error: unknown) => {
+      await transaction.rollback();
+      throw error;
+    });
+    if (result.status === 'rejected') throw result.reason;
+    return result.value;
+  };
+  return Object.assign(writer, {
+    flush: (...args) => commit(flush(...args)).then(() => flush(false)),
+    undoInserts: (lost) => commit(undoInserts(lost)),
+  } satisfies Partial<PartitionWriter>);
 }
 
 /** Returns a record of partition 0 of the topic `clicks`. */

@@ -278,7 +278,7 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
   if (state === LOCK_NOT_AVAILABLE)
     return new BlockedError(
       `Another session holds a lock in PostgreSQL at ${address}: ${reason}. A long query or a running migration can hold it. Wait for it, or find it in pg_locks.`,
-      options,
+      { ...options, isLock: true },
     );
   const { detail } = error as { detail?: string };
   const hint =

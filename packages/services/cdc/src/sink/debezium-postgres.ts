@@ -242,7 +242,8 @@ function openDatabase(config: DebeziumConfig, allowedPaths: AllowedPaths): Promi
     url: parseConnectionUrl(config['connection.url']),
     user: config['connection.username'],
     password: config['connection.password'],
-    maxConnections: config['connection.pool.max_size'],
+    // A round keeps one connection, and needs another to open a partition.
+    maxConnections: Math.max(config['connection.pool.max_size'], config['replica.mode'] ? 2 : 1),
     idleTimeoutMs: config['connection.pool.timeout'] * 1000,
   });
 }

@@ -1,5 +1,5 @@
 // A partition's row in the offsets table of the PostgreSQL sinks: its next offset, its history, and the
-// replica that it has last written.
+// replica that it has last written. In a round, its changes are deferred until the commit.
 //
 // Invariants:
 // - The row is updated only if it still has the values that this writer has read or written.
@@ -7,14 +7,12 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, type Ownership, RewindError } from '@moldau/connect/toolkit';
+import { isDeepStrictEqual } from 'node:util';
 import type { PostgresDatabase, Query } from '../database/postgres-database.ts';
 import { findOffsetsTable, type OffsetsTable, prepareOffsetsTable } from './offsets-table.ts';
+import type { DeferredOffsets, StoredOffset } from './round/deferred-offsets.ts';
+import type { RoundTransaction } from './round/round-transaction.ts';
 import { quoteTable, tableExists } from './table-definition.ts';
-
-export interface StoredOffset {
-  readonly next: number;
-  readonly history: string | undefined;
-}
 
 interface OffsetReset {
   readonly partitions: readonly TopicPartition[] | undefined;
@@ -35,8 +33,16 @@ export class OffsetRow {
   readonly #id: readonly [connector: string, topic: string, partition: number];
   #stored: StoredOffset = { next: 0, history: undefined };
   #ownership: Ownership | undefined;
+  readonly #round: Pick<RoundTransaction, 'offsets'> | undefined;
+  /** Those of the round that `#stored` belongs to. */
+  #deferred: DeferredOffsets | undefined;
 
-  constructor(offsets: OffsetsTable, { topic, partition }: TopicPartition) {
+  constructor(
+    offsets: OffsetsTable,
+    { topic, partition }: TopicPartition,
+    round?: Pick<RoundTransaction, 'offsets'>,
+  ) {
+    this.#round = round;
     this.#offsets = offsets;
     this.#table = quoteTable(offsets.name);
     this.#id = [offsets.connector, topic, partition];
@@ -44,6 +50,16 @@ export class OffsetRow {
 
   get stored(): StoredOffset {
     return this.#stored;
+  }
+
+  /**
+   * Returns false while the round that has written `stored` is open.
+   *
+   * @throws RewindError if that round was rolled back
+   */
+  checkCommitted(): boolean {
+    if (this.#deferred?.state === 'rolled-back') throw new RewindError('The round was rolled back.');
+    return this.#deferred?.state !== 'open';
   }
 
   /** Reads and claims the row. Creates the row and the table if they are missing. */
@@ -59,23 +75,29 @@ export class OffsetRow {
     );
     const { next, history } = rows[0]!;
     const claimed = ownership?.claim(history ?? undefined);
-    if (claimed !== undefined) await this.replaceHistory(query, claimed);
+    if (claimed !== undefined) await this.#writeHistory(query, claimed);
     await query('commit');
     this.#stored = { next: Number(next), history: claimed ?? history ?? undefined };
+    // The partition's previous writer can have added to the open round.
+    const [, topic, partition] = this.#id;
+    const change = this.#round?.offsets.get({ topic, partition });
+    if (change === undefined || !isDeepStrictEqual(change.from, this.#stored)) return;
+    this.#deferred = this.#round!.offsets;
+    this.#stored = change.to;
   }
 
   /**
    * Updates the row within the transaction, and returns true. If an earlier attempt was committed but its
    * response was lost, rolls back and returns false.
    *
-   * @param replica the table that the transaction writes, if that is a replica
    * @throws RewindError if another worker has changed the row
    */
-  async advance(query: Query, to: StoredOffset, replica?: string): Promise<boolean> {
+  async advance(query: Query, to: StoredOffset): Promise<boolean> {
+    if (this.#round !== undefined) return true;
     const from = this.#stored;
     const { rowCount } = await query(
-      `update ${this.#table} set next = $4, history = $6, replica = coalesce($8, replica) ${WHERE_PARTITION} and next = $5 and history is not distinct from $7`,
-      [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null, replica ?? null],
+      `update ${this.#table} set next = $4, history = $6 ${WHERE_PARTITION} and next = $5 and history is not distinct from $7`,
+      [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
     );
     if (rowCount !== 0) return true;
     const { rows } = await query<Row>(`select * from ${this.#table} ${WHERE_PARTITION}`, this.#id);
@@ -91,6 +113,7 @@ export class OffsetRow {
    * @throws RewindError if another worker has changed the row
    */
   async lock(query: Query, to: StoredOffset): Promise<void> {
+    if (this.#round !== undefined) return;
     const { rows } = await query<Row>(`select * from ${this.#table} ${WHERE_PARTITION} for share`, this.#id);
     if (!hasOffset(rows[0], this.#stored) && !hasOffset(rows[0], to)) throw new RewindError(CHANGED_ROW);
   }
@@ -122,11 +145,19 @@ export class OffsetRow {
 
   /** Replaces the history that `advance` has written in the same transaction. */
   async replaceHistory(query: Query, history: string | undefined): Promise<void> {
-    await query(`update ${this.#table} set history = $4 ${WHERE_PARTITION}`, [...this.#id, history ?? null]);
+    if (this.#round === undefined) await this.#writeHistory(query, history);
   }
 
-  onCommitted(stored: StoredOffset): void {
-    this.#stored = stored;
+  /** @param replica the table that the transaction has written, if that is a replica */
+  onCommitted(to: StoredOffset, replica?: string): void {
+    const [connector, topic, partition] = this.#id;
+    this.#deferred = this.#round?.offsets;
+    this.#deferred?.add({ connector, topic, partition, from: this.#stored, to, replica });
+    this.#stored = to;
+  }
+
+  async #writeHistory(query: Query, history: string | undefined): Promise<void> {
+    await query(`update ${this.#table} set history = $4 ${WHERE_PARTITION}`, [...this.#id, history ?? null]);
   }
 }
 

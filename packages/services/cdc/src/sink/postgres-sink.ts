@@ -11,10 +11,10 @@ import {
 } from '@moldau/connect/toolkit';
 import type { PostgresDatabase } from '../database/postgres-database.ts';
 import { PostgresWriter, undoesInserts, type WriterContext, type WriterOptions } from './postgres-writer.ts';
-import { describeKeylessTable } from './replica/keyless-events.ts';
 import { RequiredColumns } from './replica/required-columns.ts';
 import { TypeWarnings } from './replica/type-warnings.ts';
 import { WaitingRowWriter } from './replica/waiting-row-writer.ts';
+import { RoundTransaction } from './round/round-transaction.ts';
 import { findTableDestinations } from './table-owners.ts';
 
 /** The sink takes ownership of `options.database` and closes it. */
@@ -27,9 +27,10 @@ export async function openPostgresSink(
   sink: Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'dryRun' | 'logger' | 'routeTopic'>,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
+  const round = options.isReplica ? new RoundTransaction(database, options.offsetsTable) : undefined;
   const fenced: WriterOptions['database'] = {
     use: (work) =>
-      database.use(async (query) => {
+      round!.between(async (query) => {
         await context.ownedOffset?.checkOwner(query);
         return await work(query);
       }),
@@ -42,6 +43,7 @@ export async function openPostgresSink(
     ...sink,
     typeWarnings,
     required,
+    round,
     waiting,
     tables: new Map(),
     keylessTables: new Map(),
@@ -62,6 +64,7 @@ export async function openPostgresSink(
   });
   return {
     destinations,
+    transaction: round,
     async openPartition(partition, signal, ownership) {
       if (ownership?.cluster) await destinations.claim(partition.topic, ownership.cluster, signal);
       return await new PostgresWriter(options, partition, context).open(ownership);
@@ -70,16 +73,12 @@ export async function openPostgresSink(
     undoesInserts: undoesInserts(options),
     findWarning: () => [typeWarnings.warning, options.unsentColumns?.warning].join(' ').trim() || undefined,
     findTable: (topic) => context.tables.get(topic),
-    listSetAside:
-      waiting &&
-      (() => [
-        ...context.keylessTables.values().map((name) => ({ name, reason: describeKeylessTable(name) })),
-        ...waiting.setAside,
-      ]),
-    close() {
+    listSetAside: waiting && (() => [...context.keylessTables.values(), ...waiting.setAside]),
+    async close() {
       waiting?.close();
       required?.close();
-      return database.close();
+      await round?.close();
+      await database.close();
     },
   };
 }

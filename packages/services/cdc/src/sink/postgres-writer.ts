@@ -6,6 +6,8 @@
 //     read tables ─> encode ─> DDL ─> read tables ─> encode ─> begin ─> offset 5000 -> 8000 ─> rows ─> commit
 //                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
 //
+// For a replica, these transactions are steps of a longer one, which also stores the offsets. See round/.
+//
 // Invariants:
 // - Rows, their offset and its history become visible together. If two workers briefly own the same
 //   partition, only one of them can commit. A transaction with DDL checks and locks the offset too.
@@ -18,6 +20,7 @@ import { COPY_HEADER, INSERT_HEADER, NEW_KEY_HEADER } from '@moldau/change-event
 import {
   bisectBatch,
   ConnectorFailure,
+  describeSince,
   type DryRun,
   InsertJournal,
   type LostRecords,
@@ -27,6 +30,7 @@ import {
   type RejectRecord,
   RequestLimit,
   RetriableError,
+  type SetAsideTable,
   type SinkContext,
   type SinkRecord,
   type UndoneInserts,
@@ -44,7 +48,7 @@ import {
   toDelete,
   toInsertedRow,
 } from './inserts-table.ts';
-import { OffsetRow, type StoredOffset } from './offset-row.ts';
+import { OffsetRow } from './offset-row.ts';
 import { verifyOffsetsTable } from './offsets-table.ts';
 import {
   rethrowAsConnectorFailure,
@@ -61,6 +65,8 @@ import type { TypeWarnings } from './replica/type-warnings.ts';
 import type { UnsentColumns } from './replica/unsent-columns.ts';
 import { dropViolatedConstraint, findViolatedConstraint } from './replica/violated-constraint.ts';
 import type { WaitingRowWriter } from './replica/waiting-row-writer.ts';
+import type { StoredOffset } from './round/deferred-offsets.ts';
+import type { RoundTransaction } from './round/round-transaction.ts';
 import { ddlStatement, groupRows, type InsertMode, type Row, type RowOptions, TablePlan } from './rows.ts';
 import { readTable, requirePrivileges, runDdl } from './table-definition.ts';
 import { nameTable } from './table-errors.ts';
@@ -96,12 +102,13 @@ export interface WriterOptions extends RowOptions {
 export interface WriterContext extends Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'logger'> {
   readonly typeWarnings: TypeWarnings;
   readonly required: RequiredColumns | undefined;
-  /** Present for a replica. */
+  /** Both are present for a replica. */
+  readonly round: RoundTransaction | undefined;
   readonly waiting: WaitingRowWriter | undefined;
   /** The table of each topic's latest records. */
   readonly tables: Map<string, string>;
   /** The table of each writer that holds events without a key. */
-  readonly keylessTables: Map<PartitionWriter, string>;
+  readonly keylessTables: Map<PartitionWriter, SetAsideTable>;
   /** The offset of the partition that has started last. */
   ownedOffset?: OffsetRow;
 }
@@ -130,6 +137,7 @@ export class PostgresWriter implements PartitionWriter {
   readonly #offset: OffsetRow;
   readonly #inserts: InsertsTable;
   readonly #followed: FollowedTables;
+  readonly #transactions: WriterOptions['database'];
   /** A record can name its table. The sink builds SQL from the rows of these, so no record may write them. */
   readonly #ownTables: ReadonlySet<string>;
   readonly #context: WriterContext;
@@ -152,6 +160,7 @@ export class PostgresWriter implements PartitionWriter {
     this.#offset = new OffsetRow(
       { name: options.offsetsTable, connector: options.connector, logger },
       partition,
+      context.round,
     );
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
     this.#followed = new FollowedTables({ ...options, logger });
@@ -161,17 +170,18 @@ export class PostgresWriter implements PartitionWriter {
         .flatMap((name) => [name, `${name}_inserts`, `${name}_shapes`, `${name}_waiting`]),
     );
     this.#context = context;
+    this.#transactions = context.round ?? options.database;
     this.#countPartitions = () => countPartitions(partition.topic);
     this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
   }
 
   async open(ownership: Ownership | undefined): Promise<this> {
-    await this.#options.database
-      .use(async (query) => {
-        await this.#offset.open(query, ownership);
-        await this.#options.unsentColumns?.load(query, this.#topic);
-      })
-      .catch(rethrowAsConnectorFailure);
+    const { database, unsentColumns } = this.#options;
+    await database.use((query) => this.#offset.open(query, ownership)).catch(rethrowAsConnectorFailure);
+    if (unsentColumns !== undefined) {
+      const load = (query: Query): Promise<void> => unsentColumns.load(query, this.#topic);
+      await (this.#context.round?.read(load) ?? database.use(load)).catch(rethrowAsConnectorFailure);
+    }
     this.#position = this.#offset.stored.next;
     return this;
   }
@@ -211,7 +221,7 @@ export class PostgresWriter implements PartitionWriter {
       this.#context.required?.wake();
       return undone;
     };
-    return await this.#options.database.use(undo).catch(rethrowAsConnectorFailure);
+    return await this.#transactions.use(undo).catch(rethrowAsConnectorFailure);
   }
 
   /** Returns the number of rows that it could not delete. */
@@ -276,24 +286,30 @@ export class PostgresWriter implements PartitionWriter {
     if (this.#keyless.held === undefined) keylessTables.delete(this);
     else if (!keylessTables.has(this)) {
       const table = findKeylessTable(this.#keyless.held);
-      keylessTables.set(this, table);
-      const reason = describeKeylessTable(table);
+      const reason = `${describeKeylessTable(table)} ${describeSince(this.#keyless.held.timestamp)}`;
+      keylessTables.set(this, { name: table, reason });
       logger.warn({ event: 'sink.table_set_aside', table, reason }, 'a table cannot continue');
     }
     return records;
   }
 
   async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
+    this.#offset.checkCommitted();
     if (this.#dirty) {
-      await this.#options.database
-        .use(async (query) => this.#commit(query, await this.#prepare(query), onProgress))
+      const write = async (query: Query): Promise<void> => {
+        const batch = await this.#prepare(query);
+        await this.#commit(query, batch, onProgress);
+        const replica = this.#options.isReplica ? batch.rows.at(-1)?.row.table : undefined;
+        this.#offset.onCommitted(this.#nextOffset(), replica);
+      };
+      await this.#transactions
+        .use(write)
         .catch(rethrowAsConnectorFailure)
         .catch((error: unknown) => Promise.reject(nameTable(error, this.#context.tables.get(this.#topic))));
-      this.#offset.onCommitted(this.#nextOffset());
       this.#position = this.#next;
       await this.discard();
     }
-    return Math.max(this.#next, this.#position);
+    return this.#offset.checkCommitted() ? Math.max(this.#next, this.#position) : 0;
   }
 
   async probe(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<'repeatable'> {
@@ -343,7 +359,7 @@ export class PostgresWriter implements PartitionWriter {
       await this.#followed.follow(
         query,
         this.#pending.map(({ change }) => change),
-        () => this.#offset.lock(query, this.#nextOffset()),
+        this.#context.round!,
       );
     const ddlErrors = new Map<Pending, unknown>();
     for (let round = 0; ; round++) {
@@ -355,7 +371,9 @@ export class PostgresWriter implements PartitionWriter {
       for (const [table, { existing }] of batch.plans)
         if (this.#options.isReplica && existing === undefined)
           await this.#offset.checkNotDropped(query, table);
-      const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
+      const incomplete = [...batch.plans].find(
+        ([table, plan]) => plan.declared.statements.size > 0 || ddlStatement(table, plan) !== undefined,
+      );
       if (incomplete === undefined) return batch;
       if (round === MAX_DDL_ROUNDS)
         throw new ConnectorFailure(
@@ -367,28 +385,23 @@ export class PostgresWriter implements PartitionWriter {
         batch.rows.map(({ pending }) => pending),
         async (part) => {
           const { plans } = part.length === batch.rows.length ? batch : await this.#encode(query, part);
-          for (const [table, plan] of plans) {
-            const ddl = ddlStatement(table, plan);
-            if (ddl === undefined) continue;
-            await this.#alter(query, ddl).catch(async (error: unknown) => {
-              if (!(error instanceof RecordError)) throw error;
-              // The migration of another table can have given the name of an enum to another one.
-              const current = (await this.#encode(query, part)).plans.get(table)!;
-              throw ddlStatement(table, current) === ddl ? error : definitionChangedError(table);
-            });
-          }
+          for (const [table, plan] of plans) await this.#alter(query, table, plan);
         },
         (pending, error) => ddlErrors.set(pending, error),
       );
     }
   }
 
-  async #alter(query: Query, ddl: string): Promise<void> {
+  async #alter(query: Query, table: string, plan: TablePlan): Promise<void> {
+    const { round } = this.#context;
+    const { statements } = plan.declared;
+    if (statements.size > 0) await round?.defineTypes(query, statements);
+    const ddl = [...(round === undefined ? statements : []), ddlStatement(table, plan) ?? []].flat();
+    if (ddl.length === 0) return;
     await query('begin');
     await this.#offset.lock(query, this.#nextOffset());
-    await this.#followed.lock(query);
     try {
-      await runDdl(query, ddl);
+      await runDdl(query, ddl.join('; '));
     } finally {
       // After an error, the commit is a rollback.
       await query('commit');
@@ -400,8 +413,8 @@ export class PostgresWriter implements PartitionWriter {
     for (const [{ change }, error] of rejected) {
       if ((change.event && (await findViolatedConstraint(query, change.table, error)))?.kind !== 'check')
         continue;
-      await query('rollback; begin');
-      await this.#offset.lock(query, this.#nextOffset());
+      await query('rollback');
+      await query('begin');
       await dropViolatedConstraint(query, change.table, error, this.#context.logger);
       throw definitionChangedError(change.table);
     }
@@ -465,10 +478,7 @@ export class PostgresWriter implements PartitionWriter {
     const writes = await this.#describeWrites(batch);
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
-    const replica = this.#options.isReplica ? batch.rows.at(-1)?.row.table : undefined;
-    if (!(await this.#offset.advance(query, this.#nextOffset(), replica)))
-      return this.#context.waiting?.wake();
-    await this.#followed.lock(query);
+    if (!(await this.#offset.advance(query, this.#nextOffset()))) return;
     await this.#followed.deleteStaleRows(
       query,
       this.#pending.map(({ change }) => change),
@@ -501,8 +511,11 @@ export class PostgresWriter implements PartitionWriter {
       batch.plans,
     );
     await query('commit');
-    onCommitted?.();
-    if (hasWaitingRows) this.#context.waiting!.wake();
+    const { round, waiting } = this.#context;
+    if (round === undefined) onCommitted?.();
+    else if (onCommitted !== undefined) round.onCommit(onCommitted);
+    if (hasWaitingRows)
+      round!.addFinalStep('waiting rows', (isComplete) => waiting!.settle(round!, isComplete));
     this.#context.typeWarnings.observe(batch.plans);
     this.#context.required?.observe(batch.plans);
     // The delete of a former key has no plan, but can remove the last null of a column too.

@@ -297,7 +297,6 @@ describe('a replica', { skip: testDb.missing }, () => {
     await follow('hats', typed(1, size('s l'), 's'), typed(2, size('l s', 2), 'l'));
     assert.equal(await describeColumn('hats'), 'size {l,s}');
     assert.equal(await describeColumn('shirts'), 'size_2 {xs,m,l}');
-    await assert.rejects(follow('shirts', typed(4, size('l m s', 2), 's')), { name: 'RetriableError' });
     await follow('shirts', typed(4, size('l m s', 2), 's'));
     assert.equal(await describeColumn('shirts'), 'size {l,m,s,xs}');
   });
@@ -314,7 +313,6 @@ describe('a replica', { skip: testDb.missing }, () => {
     };
     await follow('pairs', event(1, 'a b c', 'b'));
     await sql("update pairs set v = 'c'");
-    await assert.rejects(follow('pairs', event(2, 'b a', 'b')), { name: 'RetriableError' });
     await follow('pairs', event(2, 'b a', 'b'));
     assert.equal(await describeColumn('pairs'), 'side_of {a,c}');
   });

@@ -388,8 +388,7 @@ export function ddlStatement(table: string, plan: TablePlan): string | undefined
   if (primaryKey !== undefined) {
     const key =
       primaryKey.length === 0 ? [] : [`primary key (${primaryKey.map(quoteIdentifier).join(', ')})`];
-    const create = `create table if not exists ${quoteTable(table)} (${[...columns, ...key].join(', ')})`;
-    return [...declared.statements, create].join('; ');
+    return `create table if not exists ${quoteTable(table)} (${[...columns, ...key].join(', ')})`;
   }
   const actions = [
     ...columns.map((column) => `add column if not exists ${column}`),
@@ -399,6 +398,5 @@ export function ddlStatement(table: string, plan: TablePlan): string | undefined
     ),
     ...Array.from(nullable, (name) => `alter column ${quoteIdentifier(name)} drop not null`),
   ];
-  const alter = actions.length === 0 ? [] : [`alter table ${quoteTable(table)} ${actions.join(', ')}`];
-  return [...declared.statements, ...alter].join('; ') || undefined;
+  return actions.length === 0 ? undefined : `alter table ${quoteTable(table)} ${actions.join(', ')}`;
 }

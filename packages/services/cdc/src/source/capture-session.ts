@@ -33,6 +33,7 @@ import {
   type WrittenRecord,
 } from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
+import { BoundaryTracker } from './boundary/boundary-tracker.ts';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { CatalogWatch } from './catalog-watch.ts';
 import { ChangeProcessor } from './change-processor.ts';
@@ -116,6 +117,7 @@ export class CaptureSession {
   #repeats!: RepeatCheck;
   #session!: SessionContext;
   #newOutboxes!: NewOutboxes;
+  #boundaries!: BoundaryTracker;
   #retention!: WalRetention;
   /** Undefined until `#start` has committed. */
   #monitor: SlotMonitor | undefined;
@@ -240,6 +242,11 @@ export class CaptureSession {
     this.#newOutboxes = new NewOutboxes(this.#session, {
       hasEventRouter: this.#transactions.hasEventRouter,
       stored: start.isFresh ? undefined : offset,
+    });
+    this.#boundaries = new BoundaryTracker(this.#session, {
+      ...start,
+      stored: offset,
+      hasNewOwner: stored?.ownerEpoch !== this.#owner.epoch,
     });
     if (start.isNewCluster === true) {
       plan.onNewCluster(publication);
@@ -521,7 +528,8 @@ export class CaptureSession {
       maintain: () => this.#maintain(watch),
       needsMaintenance: async () =>
         this.#requests.hasNew || (await watch.hasChanged()) || (await watch.isAwaited(this.#committedLsn)),
-      hasChangedState: () => [plan, repairs, migrations, this.#written].some(({ isChanged }) => isChanged),
+      hasChangedState: () =>
+        [plan, repairs, migrations, this.#written, this.#boundaries].some(({ isChanged }) => isChanged),
       canSlotAdvance: () => position.lsn > this.#confirmableLsn,
     });
     await loop.run();
@@ -544,6 +552,7 @@ export class CaptureSession {
           ...this.#newOutboxes.toOffset(),
           ...repeats,
           ...choiceToOffset(this.#config),
+          ...this.#boundaries.toOffset(),
           ...(this.#owner.epoch !== undefined && { moldau_owner_epoch: this.#owner.epoch }),
           moldau_partitions: recent,
         },

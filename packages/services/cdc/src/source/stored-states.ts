@@ -74,9 +74,8 @@ export class StoredStates {
 
   /** Returns the states that are older or newer than the position. */
   findMismatched(): StateName[] {
-    const listed = this.position?.['moldau_versions'];
-    if (typeof listed !== 'string') return [];
-    const versions = listed.split(',').map(Number);
+    const versions = listVersions(this.position);
+    if (versions === undefined) return [];
     return STATE_NAMES.filter((state, index) =>
       this.#readPages(state).some((page) => versionOf(page) !== versions[index]),
     );
@@ -126,6 +125,18 @@ export class StoredStates {
   }
 }
 
+/** Returns the pages of a state, unless they are older or newer than the position. */
+export function findMatchingPages(
+  position: SourceOffset,
+  state: StateName,
+  pages: ReadonlyMap<number, SourceOffset>,
+): SourceOffset[] | undefined {
+  const version = listVersions(position)?.[STATE_NAMES.indexOf(state)];
+  if (version === 0) return [];
+  const listed = Array.from({ length: countPages(pages.get(0)) }, (_, page) => pages.get(page));
+  return listed.every((page): page is SourceOffset => versionOf(page) === version) ? listed : undefined;
+}
+
 /** Splits the entries of a state into at least one page. Only a single entry can exceed MAX_PAGE_BYTES. */
 export function toPages<Entry>(entries: Iterable<Entry>): Entry[][] {
   const pages: Entry[][] = [[]];
@@ -143,10 +154,17 @@ export function toPages<Entry>(entries: Iterable<Entry>): Entry[][] {
 }
 
 function listKeys(committed: Committed, server: string, state: StateName): SourcePartition[] {
-  const count = Number(committed.get(keyOf(server, state, 0))?.pages) || 1;
-  return Array.from({ length: Math.max(1, Math.min(count, MAX_PAGES)) }, (_, page) =>
-    keyOf(server, state, page),
-  );
+  const length = countPages(committed.get(keyOf(server, state, 0)));
+  return Array.from({ length }, (_, page) => keyOf(server, state, page));
+}
+
+function countPages(first: SourceOffset | undefined): number {
+  return Math.max(1, Math.min(Number(first?.pages) || 1, MAX_PAGES));
+}
+
+function listVersions(position: SourceOffset | undefined): number[] | undefined {
+  const listed = position?.['moldau_versions'];
+  return typeof listed === 'string' ? listed.split(',').map(Number) : undefined;
 }
 
 function keyOf(server: string, state: StateName, page: number): SourcePartition {

@@ -3,6 +3,7 @@
 import type { Headers, TopicPartition } from '@moldau/client';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import type { Claimant, DestinationOwnership } from './destination-api.ts';
+import type { SharedTransaction } from './round-api.ts';
 
 /** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
@@ -199,6 +200,8 @@ export interface BufferingSinkWriter {
   ): Promise<PartitionWriter>;
   /** @internal Keeps other clusters away. `openPartition` and `erase` must claim their topic first. */
   readonly destinations?: DestinationOwnership | undefined;
+  /** @internal With it, one task writes all partitions, and commits only states that their source had. */
+  readonly transaction?: SharedTransaction | undefined;
   /** If true, a partition is opened after a takeover even if it has no new record, to claim it. */
   readonly storesHistory?: boolean | undefined;
   /** If true, a partition is opened for `undoInserts` even if it has no new record. */

@@ -55,6 +55,15 @@ export {
   type UndoneInserts,
   type WriterStart,
 } from '../api/writer-api.ts';
+export type {
+  CommitReader,
+  PartitionEnd,
+  SharedTransaction,
+  SourceCommit,
+  SourceUpdate,
+  TableDifference,
+} from '../api/round-api.ts';
+export { describeSince } from '../sink/rounds/round-warnings.ts';
 export { MissingTopicError } from '../source/missing-topics.ts';
 export { allowsFallback } from '../source/rejecting-topics.ts';
 export type {

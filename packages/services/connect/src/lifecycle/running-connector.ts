@@ -239,7 +239,7 @@ async function openSink(planned: PlannedSink, deps: ConnectorDeps): Promise<Runn
     if (scope.signal.aborted) return;
     const backup = offsetBackup.forTasks(sink);
     tasks = Array.from(
-      { length: common['tasks.max'] },
+      { length: writer.transaction === undefined ? common['tasks.max'] : 1 },
       (_, index) =>
         new SinkTask({
           name,
@@ -257,6 +257,7 @@ async function openSink(planned: PlannedSink, deps: ConnectorDeps): Promise<Runn
           sessionTimeout,
           topicsWithLostOffsets,
           backup,
+          sourceOffsets: deps.offsets,
           gaps: sinkWatcher?.forTask(sink),
           maskValues,
           logger,
@@ -345,8 +346,8 @@ function findSinkWarnings(tasks: readonly SinkTask[], writer: BufferingSinkWrite
   const undoneResets = undoneResetWarning(tasks.flatMap((task) => task.operatorSkips));
   const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
   const [skipped] = tasks.flatMap((task) => task.skipWarning ?? []);
-  const redrives = tasks.map((task) => task.redriveWarning);
-  return [skipped, ...redrives, rewinds, undoneResets, missedDeletes, writer.findWarning?.()];
+  const own = tasks.flatMap((task) => [task.redriveWarning, task.roundsWarning]);
+  return [skipped, ...own, rewinds, undoneResets, missedDeletes, writer.findWarning?.()];
 }
 
 function describeWarning(
@@ -360,7 +361,15 @@ function describeWarning(
 
 /** Makes each call of a sink's writers run in `scope`. */
 function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
+  const { transaction } = writer;
   return {
+    transaction: transaction && {
+      createReader: () => transaction.createReader(),
+      isBroken: () => transaction.isBroken(),
+      commit: (isComplete) =>
+        scope.call('Committing to the destination', () => transaction.commit(isComplete)),
+      rollback: () => scope.call('Rolling back', () => transaction.rollback()).catch(() => {}),
+    },
     undoesInserts: writer.undoesInserts,
     storesHistory: writer.storesHistory,
     refills: writer.refills,

@@ -68,6 +68,7 @@ export class PartitionPipeline {
   readonly #operations = new Mutex();
   /** Number of operations that are running or queued. */
   #pending = 0;
+  #hasStarted = false;
   #retrying = false;
   /** The offset after the last probed batch. See RejectionBreaker. */
   #probedOffset: number | undefined;
@@ -100,6 +101,11 @@ export class PartitionPipeline {
   /** True after the pipeline was discarded or its partition was revoked. */
   get isClosed(): boolean {
     return this.#signal.aborted;
+  }
+
+  /** False until the first batch is written. In a round, that can be long after it was fetched. */
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   /** True if the records from `durable` on wait for the destination to accept a later one. */
@@ -137,6 +143,7 @@ export class PartitionPipeline {
     const { open, conversion, toRaw, breaker } = this.#options;
     const { history: read = this.#read, validations } = this.partition;
     const end = { ...read, offset: next };
+    this.#hasStarted = true;
     const fatal = await this.#withWriter(async () => {
       const opened = (this.#opened ??= await this.#retry(() => open(this.#signal)));
       const { writer, history } = opened;

@@ -24,6 +24,7 @@ import {
 } from '../toolkit/retry.ts';
 import type { RawConsumerRecord } from './convert-records.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
+import { describeSince } from './rounds/round-warnings.ts';
 import type { SinkConfig } from './sink-config.ts';
 
 export interface PartitionRetriesOptions {
@@ -73,8 +74,11 @@ export class PartitionRetries {
     return [...this.#retries.values()].flatMap(({ setAside }) => setAside ?? []);
   }
 
-  /** @throws the error that must fail the task */
-  async onFailure(pipeline: PartitionPipeline, error: unknown): Promise<void> {
+  /**
+   * @param timestamp of the first record that the partition could not write, if it had one
+   * @throws the error that must fail the task
+   */
+  async onFailure(pipeline: PartitionPipeline, error: unknown, timestamp = -1): Promise<void> {
     if (error instanceof RewindError) return await this.#rewind(pipeline, error);
     if (!this.canSetAside(error)) throw error;
     const { consumer, commit, signal } = this.#options;
@@ -89,7 +93,7 @@ export class PartitionRetries {
     this.#getOrCreate(partition, pipeline.durable).skipped = pipeline.skipped;
     consumer.pause([partition]);
     consumer.source.rewind(partition, pipeline.durable);
-    await this.#setAside(partition, pipeline.durable, error);
+    await this.#setAside(partition, pipeline.durable, error, timestamp);
     if (signal.aborted) return;
     consumer.resume(consumer.paused.filter((each) => partitionKey(each) === partitionKey(partition)));
   }
@@ -137,8 +141,8 @@ export class PartitionRetries {
     return error instanceof ConnectorFailure && !isTransient(error.cause);
   }
 
-  async #setAside(partition: TopicPartition, offset: number, error: unknown): Promise<void> {
-    const { writer, logger, retryOptions, signal } = this.#options;
+  async #setAside(partition: TopicPartition, offset: number, error: unknown, timestamp = -1): Promise<void> {
+    const { writer, isReplica, logger, retryOptions, signal } = this.#options;
     const retry = this.#getOrCreate(partition, offset);
     const delayMs = retry.loop.reportFailure(error);
     const table = writer.findTable?.(partition.topic);
@@ -146,7 +150,8 @@ export class PartitionRetries {
     // The other tables need not continue, because they can have the same cause, such as a changed password.
     const reason =
       `The ${table === undefined ? 'topic' : 'table'} ${name} is set aside. ` +
-      `${asSentence(errorMessage(error))} Once that is corrected, the sink resumes it by itself.`;
+      `${asSentence(errorMessage(error))} Once that is corrected, the sink resumes it by itself.` +
+      (isReplica && timestamp >= 0 ? ` ${describeSince(timestamp)}` : '');
     if (!this.setAside.some((each) => each.name === name))
       logger.warn({ event: 'sink.table_set_aside', table: name, reason }, 'a table cannot continue');
     retry.error = undefined;

@@ -1,5 +1,6 @@
 // One member of a sink's consumer group. It hands each batch to a pipeline, and commits offsets.
-// Whatever follows a restore, a takeover or a lost destination is in recovery/.
+// Whatever follows a restore, a takeover or a lost destination is in recovery/. For a replica, rounds/ decides
+// when a batch is delivered.
 //
 //     fetch ──> pause partition ──> PartitionPipeline ──> resume partition
 //                                          │ durable offset
@@ -20,11 +21,13 @@ import { hasMoved } from '@moldau/client/service';
 import { invariant, partitionKey } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import type { RetryPolicy } from '../api/connector.ts';
+import type { SharedTransaction } from '../api/round-api.ts';
 import type { BufferingSinkWriter, SetAsideTable } from '../api/writer-api.ts';
 import type { Conversion } from '../runtime/conversion.ts';
+import type { OffsetsTopic } from '../source/source-offsets.ts';
 import { DeadLetters, type DeadLettersOptions } from './dead-letters.ts';
 import { OffsetCommitter, type TaskGaps, type TaskOffsetBackup } from './offset-committer.ts';
-import { PartitionPipeline } from './partition-pipeline.ts';
+import { PartitionPipeline, whenAborted } from './partition-pipeline.ts';
 import { PartitionRetries } from './partition-retries.ts';
 import { errorMessage, isTransient, type RetryOptions } from '../toolkit/retry.ts';
 import { RejectionBreaker } from './rejection-breaker.ts';
@@ -34,7 +37,11 @@ import { SinkRecovery } from './recovery/sink-recovery.ts';
 import type { RewindReport, SkipReport } from './recovery/rewind-warning.ts';
 import { RewoundLogs } from './recovery/rewound-logs.ts';
 import type { RawConsumerRecord } from './convert-records.ts';
-import { compileTopicsRegex, type SinkConfig, sinkGroupId } from './sink-config.ts';
+import { Boundaries } from './rounds/boundaries.ts';
+import { createOneMemberAssignor } from './rounds/one-member-assignor.ts';
+import { Rounds } from './rounds/rounds.ts';
+import { SourceFeed } from './rounds/source-feed.ts';
+import { compileTopicsRegex, consumesTopic, type SinkConfig, sinkGroupId } from './sink-config.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -63,6 +70,7 @@ export interface SinkTaskOptions {
   readonly hasDefaultTolerance: boolean;
   readonly isReplica: boolean;
   readonly backup: TaskOffsetBackup;
+  readonly sourceOffsets: () => Promise<OffsetsTopic>;
   readonly gaps?: TaskGaps | undefined;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: Logger;
@@ -87,6 +95,8 @@ export class SinkTask {
   readonly #rewoundLogs: RewoundLogs;
   readonly #recovery: SinkRecovery;
   readonly #committer: OffsetCommitter;
+  /** Present if the writers share a transaction. */
+  readonly #rounds: Rounds | undefined;
   readonly #abortController = new AbortController();
   readonly #inFlight = new Set<Promise<void>>();
   /** The partitions whose pipeline is writing a batch. */
@@ -113,6 +123,10 @@ export class SinkTask {
       ...options,
       redrives: this.#redrives,
       readCommit: async (partition, signal) => (await this.#consumer.committed([partition], { signal }))[0],
+      write: (partition, ownerEpoch, work) => {
+        this.#rounds?.onOwner(ownerEpoch);
+        return this.#rounds?.include(partition, work) ?? work();
+      },
     });
     this.#breaker = options.hasDefaultTolerance ? new RejectionBreaker(logger) : undefined;
     const pattern = config['topics.regex'];
@@ -131,7 +145,9 @@ export class SinkTask {
       heartbeatInterval: sessionTimeout / 4,
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
-      onRebalance: { assigned: () => this.#onAssigned() },
+      // During an upgrade, the group can have members that know only the second one.
+      ...(options.writer.transaction && { assignors: [createOneMemberAssignor(), 'range'] as const }),
+      onRebalance: { assigned: () => this.#onAssigned(), lost: () => void this.#rounds?.release() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
     const refills = options.writer.refills
@@ -173,8 +189,31 @@ export class SinkTask {
       logger,
       signal: this.#abortController.signal,
       onFailure: (error) => this.#fail(error),
+      onOwner: (epoch) => this.#rounds?.onOwner(epoch),
+      onChecked: () => this.#rounds?.tick(),
     });
     this.#deadLetters = new DeadLetters(options);
+    this.#rounds = options.writer.transaction && this.#createRounds(options.writer.transaction);
+  }
+
+  #createRounds(transaction: SharedTransaction): Rounds {
+    const { kafka, config, sourceOffsets: offsets } = this.#options;
+    const { signal } = this.#abortController;
+    const read = transaction.createReader();
+    return new Rounds({
+      consumer: this.#consumer,
+      transaction,
+      boundaries: new Boundaries((topic) => consumesTopic(config, topic)),
+      feed: new SourceFeed({ kafka, offsets, read, retryOptions: this.#retryOptions('sources'), signal }),
+      deliver: (batch) => this.#deliver(batch),
+      onCommitted: (partitions) => {
+        for (const partition of partitions) this.#tick(this.#pipelines.get(partitionKey(partition)));
+      },
+      checks: this.#recovery,
+      retryOptions: this.#retryOptions('round'),
+      signal,
+      onFailure: (error) => this.#fail(error),
+    });
   }
 
   /** The number of records that this task has consumed, skipped, and written to the dead-letter topic. */
@@ -193,6 +232,10 @@ export class SinkTask {
 
   get redriveWarning(): string | undefined {
     return this.#redrives.warning;
+  }
+
+  get roundsWarning(): string | undefined {
+    return this.#rounds?.warning;
   }
 
   /** The delivery error that is being retried, if any. */
@@ -231,7 +274,8 @@ export class SinkTask {
     return this.#consumer.lag.reduce((sum, { topic, partition, endOffset, lag }) => {
       const pipeline = this.#pipelines.get(partitionKey({ topic, partition }));
       // A pipeline does not receive a fetch that has only transaction markers and aborted records.
-      if (pipeline?.isIdle === true) return sum + lag;
+      const waiting = this.#rounds?.findWaiting({ topic, partition });
+      if (pipeline?.isIdle === true) return sum + (waiting === undefined ? lag : endOffset - waiting);
       return sum + Math.max(0, endOffset - (pipeline?.durable ?? endOffset));
     }, 0);
   }
@@ -250,6 +294,7 @@ export class SinkTask {
     );
     this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#scheduleTick();
+    this.#rounds?.start();
     this.#recovery.watchOwner((pipeline, error) => this.#onError(pipeline, error));
     void this.#deadLetters.restoreWarning(this.#abortController.signal);
     try {
@@ -266,6 +311,7 @@ export class SinkTask {
       unsubscribe();
       this.close();
       this.#timer?.cancel();
+      void this.#rounds?.release();
       for (const pipeline of this.#pipelines.values()) void pipeline.discard();
       await Promise.allSettled([this.#consumer.close(), this.#deadLetters.close()]);
     }
@@ -301,7 +347,13 @@ export class SinkTask {
       invariant(!this.#delivering.has(partition), 'a partition has two batches in flight');
       source.hold(partition);
       this.#committer.onBatch(partition);
+      this.#getOrCreatePipeline(batch);
+      if (this.#rounds !== undefined) {
+        this.#rounds.offer(batch);
+        continue;
+      }
       const work = this.#deliver(batch)
+        .then((isWritten) => (isWritten ? source.release(partition) : undefined))
         .catch((error: unknown) => this.#fail(error))
         .finally(() => {
           this.#inFlight.delete(work);
@@ -314,15 +366,17 @@ export class SinkTask {
     }
   }
 
-  async #deliver(batch: FetchedBatch): Promise<void> {
+  /** Resolves to false after a failure, whose handler rewinds the partition or fails the task. */
+  async #deliver(batch: FetchedBatch): Promise<boolean> {
     const { partition, nextOffset, records } = batch;
     const { source } = this.#consumer;
-    const pipeline = this.#getOrCreatePipeline(partition, records[0]?.offset ?? nextOffset);
+    const pipeline = this.#getOrCreatePipeline(batch);
     this.#delivering.add(partition);
     try {
       await pipeline.write(records, nextOffset);
     } catch (error) {
-      return this.#onError(pipeline, error);
+      this.#onError(pipeline, error, records[0]?.timestamp);
+      return false;
     } finally {
       this.#delivering.delete(partition);
     }
@@ -330,19 +384,20 @@ export class SinkTask {
     if (records.length > 0) this.#rewoundLogs.onRecord(partition, records.at(-1)!.offset);
     if (!pipeline.isProbing) this.#recordCount += records.length;
     this.#topics.add(partition.topic);
-    // done() frees the fetch buffer and does not commit. release() resumes the partition.
+    // This frees the fetch buffer, and does not commit.
     source.done(partition, nextOffset);
-    source.release(partition);
+    return true;
   }
 
-  #onError(pipeline: PartitionPipeline, error: unknown): void {
+  #onError(pipeline: PartitionPipeline, error: unknown, timestamp?: number): void {
     // Ignore the error if the pipeline is closed. The partition was revoked or is being rewound, so its
     // records will be read again.
     if (pipeline.isClosed) return;
-    this.#retries.onFailure(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));
+    if (this.#rounds?.onError(pipeline.partition, error, this.#retries.canSetAside(error)) === true) return;
+    this.#retries.onFailure(pipeline, error, timestamp).catch((fatal: unknown) => this.#fail(fatal));
   }
 
-  #getOrCreatePipeline(partition: OwnedPartition, startOffset: number): PartitionPipeline {
+  #getOrCreatePipeline({ partition, records, nextOffset }: FetchedBatch): PartitionPipeline {
     const name = partitionKey(partition);
     const existing = this.#pipelines.get(name);
     if (existing?.partition === partition) return existing;
@@ -350,6 +405,7 @@ export class SinkTask {
     void existing?.discard();
     this.#errors.delete(name);
     const { topic, partition: number } = partition;
+    const startOffset = records[0]?.offset ?? nextOffset;
     const pipeline = new PartitionPipeline({
       partition,
       startOffset,
@@ -378,6 +434,7 @@ export class SinkTask {
       void this.#recovery.checkBufferedRecords(pipeline);
     }
     this.#recovery.check(this.#consumer.assignment);
+    this.#rounds?.onAssigned();
   }
 
   #onOffsetReset({ topic, partition: index, offset, previousOffset, reason, message }: OffsetReset): void {
@@ -488,18 +545,24 @@ export class SinkTask {
       this.#forgetStaleErrors();
       this.#updateStallReason();
       this.#deadLetters.reportIfDue();
-      for (const pipeline of this.#pipelines.values())
-        if (pipeline.bufferedPosition !== undefined || pipeline.isProbing)
-          pipeline.tick().then(
-            () => this.#retries.onProgress(pipeline),
-            (error: unknown) => this.#onError(pipeline, error),
-          );
+      for (const pipeline of this.#pipelines.values()) this.#tick(pipeline);
+      this.#rounds?.tick();
       void this.#committer.commitIfDue(this.#pipelines.values());
       if (!this.#abortController.signal.aborted) this.#scheduleTick();
     });
   }
 
+  #tick(pipeline: PartitionPipeline | undefined): void {
+    if (pipeline === undefined || (pipeline.bufferedPosition === undefined && !pipeline.isProbing)) return;
+    pipeline.tick().then(
+      () => this.#retries.onProgress(pipeline),
+      (error: unknown) => this.#onError(pipeline, error),
+    );
+  }
+
   async #flushAndRelease(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
+    const rounds = this.#rounds;
+    if (rounds !== undefined) await Promise.race([rounds.halt(), whenAborted(deadline)]);
     const pipelines = partitions.flatMap((partition) => this.#pipelines.get(partitionKey(partition)) ?? []);
     const flush = (pipeline: PartitionPipeline): Promise<void> =>
       pipeline.end(deadline).catch((error: unknown) => {
@@ -520,6 +583,7 @@ export class SinkTask {
       this.#retries.forget(pipeline.partition);
       void pipeline.discard();
     }
+    if (rounds !== undefined) await Promise.race([rounds.release(), whenAborted(deadline)]);
   }
 
   #fail(error: unknown): void {

@@ -22,12 +22,25 @@ export interface OffsetsTopic {
   readonly store: SourceOffsetStore;
 }
 
+/** A deleted offset is null. It must not throw, because that would stop the reader of the topic. */
+type OffsetWatcher = (connector: string, partition: unknown, offset: unknown) => void;
+
 export class SourceOffsetStore {
   readonly #values = new Map<string, unknown>();
+  readonly #watchers = new Set<OffsetWatcher>();
 
   apply(key: string, value: unknown): void {
     if (value === null) this.#values.delete(key);
     else this.#values.set(key, value);
+    for (const watcher of this.#watchers) notify(watcher, key, value);
+  }
+
+  /** Calls `watcher` with each stored offset, and then with each change, until the signal is aborted. */
+  watch(watcher: OffsetWatcher, signal: AbortSignal): void {
+    if (signal.aborted) return;
+    for (const [key, value] of this.#values) notify(watcher, key, value);
+    this.#watchers.add(watcher);
+    signal.addEventListener('abort', () => this.#watchers.delete(watcher), { once: true });
   }
 
   get(key: string): unknown {
@@ -72,6 +85,11 @@ export class SourceOffsetStore {
       return name === connector ? [{ key, partition, offset }] : [];
     });
   }
+}
+
+function notify(watcher: OffsetWatcher, key: string, offset: unknown): void {
+  const [connector, partition] = parseKey(key);
+  if (typeof connector === 'string') watcher(connector, partition, offset);
 }
 
 function parseKey(key: string): readonly unknown[] {

@@ -9,4 +9,11 @@ export class BlockedError extends RetriableError {
   }
 
   override readonly name: string = 'BlockedError';
+  /** True if another session holds a lock, which ends by itself. */
+  readonly isLock: boolean;
+
+  constructor(message?: string, options?: ErrorOptions & { readonly isLock?: boolean }) {
+    super(message, options);
+    this.isLock = options?.isLock === true;
+  }
 }

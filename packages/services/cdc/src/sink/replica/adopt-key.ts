@@ -6,11 +6,11 @@
 
 import { ConnectorFailure, errorMessage, RecordError } from '@moldau/connect/toolkit';
 import { INDEX_COLUMNS, isSameSet } from '../../database/index-columns.ts';
-import { type Query, quoteIdentifier } from '../../database/postgres-database.ts';
+import { quoteIdentifier } from '../../database/postgres-database.ts';
 import type { Change } from '../changes.ts';
 import { toDefinition } from '../column-types.ts';
 import { quoteTable, readTable } from '../table-definition.ts';
-import { provideColumn } from './retype-column.ts';
+import { type MigrationSession, provideColumn } from './retype-column.ts';
 import { lacksUnique, type SourceShape } from './source-shape.ts';
 
 interface UniqueIndex {
@@ -26,7 +26,8 @@ from pg_index i join pg_class on oid = indexrelid
 where indrelid = $1::regclass and indisunique and indpred is null and indexprs is null`;
 
 /** Needs a transaction. */
-export async function adoptKey(query: Query, change: Change, shape: SourceShape): Promise<void> {
+export async function adoptKey(session: MigrationSession, change: Change, shape: SourceShape): Promise<void> {
+  const { query } = session;
   const { table } = change;
   const quoted = quoteTable(table);
   const isTable = "select from pg_class where oid = to_regclass($1) and relkind in ('r', 'p')";
@@ -47,7 +48,7 @@ export async function adoptKey(query: Query, change: Change, shape: SourceShape)
   const actions = isReplaced ? [`drop constraint ${quoteIdentifier(primary.name)} cascade`] : [];
   for (const name of shape.key)
     actions.push(
-      `add if not exists ${quoteIdentifier(name)} ${toDefinition(await provideColumn(query, change, name))}`,
+      `add if not exists ${quoteIdentifier(name)} ${toDefinition(await provideColumn(session, change, name))}`,
     );
   actions.push(`add ${isReplaced || primary === undefined ? 'primary key' : 'unique'} (${list})`);
   await query(`alter table ${quoted} ${actions.join(', ')}`).catch((error: unknown) => {

@@ -5,11 +5,18 @@
 import type { Change } from '../changes.ts';
 import { toDefinition } from '../column-types.ts';
 import { isSameSet } from '../../database/index-columns.ts';
-import { type Query, quoteIdentifier } from '../../database/postgres-database.ts';
+import { quoteIdentifier } from '../../database/postgres-database.ts';
 import { quoteTable, readTable } from '../table-definition.ts';
 import { enterReplicaMode } from '../replica-mode.ts';
 import { keepConstraints } from './keep-constraints.ts';
-import { attempt, dropConstraints, needsRetype, provideColumn, retypeColumn } from './retype-column.ts';
+import {
+  attempt,
+  dropConstraints,
+  type MigrationSession,
+  needsRetype,
+  provideColumn,
+  retypeColumn,
+} from './retype-column.ts';
 import type { Migration } from './source-shape.ts';
 import { type FormerKeyColumns, StaleRows } from './stale-rows.ts';
 
@@ -19,11 +26,12 @@ import { type FormerKeyColumns, StaleRows } from './stale-rows.ts';
  * @returns the former keys afterwards
  */
 export async function applyMigration(
-  query: Query,
+  session: MigrationSession,
   change: Change,
   migration: Migration,
   formerKeys: readonly FormerKeyColumns[],
 ): Promise<readonly FormerKeyColumns[]> {
+  const { query } = session;
   const { table, key } = change;
   const alter = `alter table ${quoteTable(table)}`;
   const before = await readTable(query, table);
@@ -56,7 +64,7 @@ export async function applyMigration(
     if (change.event?.readUnique()?.some((names) => isSameSet(names, primaryKey)) === true)
       await query(`${alter} add unique (${formerKey.map(quoteIdentifier).join(', ')})`);
   }
-  for (const each of retyped) await retypeColumn(query, change, each);
+  for (const each of retyped) await retypeColumn(session, change, each);
   // The replica's own primary key or identity can still need the constraint.
   for (const name of migration.optional)
     if (columns.get(name)?.isNotNull === true)
@@ -64,7 +72,7 @@ export async function applyMigration(
   if (replacesKey) {
     for (const name of key.keys().filter((each) => !columns.has(each)))
       await query(
-        `${alter} add if not exists ${quoteIdentifier(name)} ${toDefinition(await provideColumn(query, change, name))}`,
+        `${alter} add if not exists ${quoteIdentifier(name)} ${toDefinition(await provideColumn(session, change, name))}`,
       );
     await stale.addKey([...key.keys()]);
   }

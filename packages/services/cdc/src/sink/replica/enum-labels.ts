@@ -33,7 +33,7 @@ export function extendEnum(
 }
 
 /** The statement does nothing if the type exists. */
-export function createEnum(type: string, labels: readonly string[]): string {
+function createEnum(type: string, labels: readonly string[]): string {
   const create = `create type ${type} as enum (${labels.map(toEscapeString).join(', ')})`;
   return `do ${toEscapeString(`begin ${create}; exception when duplicate_object or unique_violation then end`)}`;
 }

@@ -16,18 +16,12 @@ where used.oid = to_regtype($1) and named.typname = $2::text and used.typname ~ 
   and starts_with(used.typname, left($2, 55)) and named.oid <> used.oid
   and pg_has_role(used.typowner, 'usage') and pg_has_role(named.typowner, 'usage')`;
 
-/** Call it last in a migration's transaction. A step that rolls back still uses the names afterwards. */
+/** Call it in a final step of the round. */
 export async function swapEnumNames(query: Query, table: string, types: SourceTypes): Promise<void> {
   for (const [column, { name, labels }] of types) {
     if (labels === undefined) continue;
-    await lockEnumNames(query);
     const used = (await readTable(query, table))?.columns.get(column)?.enum;
     const { rows } = await query<{ swap: string }>(SWAP_QUERY, [used?.type, name]);
     if (rows.length > 0) await query(rows[0]!.swap);
   }
-}
-
-/** Keeps the migrations of other tables from swapping names until the transaction ends. */
-export async function lockEnumNames(query: Query): Promise<void> {
-  await query("select pg_advisory_xact_lock(hashtext('moldau enums'))");
 }

@@ -1,22 +1,21 @@
 // Makes replicas follow the migrations of their sources. The shape of each source is a row in a table beside
 // the offsets, which the writers of all partitions share.
 //
-//     follow    lock the shape ─> advance it ─> alter the replica ─> commit
-//     write     lock the shape, if it is unchanged ─> delete stale rows ─> write the fitted changes ─> commit
+//     lock the shape ─> advance it ─> alter the replica ─> delete stale rows ─> write the fitted changes
 //
 // Invariants:
 // - A shape and its migration commit together.
-// - A change is written only while the shape that it was fitted to is the stored one.
+// - A change is written in the step of the round that has fitted it, so its shape is the stored one.
 // - A table that receives the rows of several source tables follows none of them.
 
 import type { SourceTypes } from '@moldau/change-events/types';
 import type { Logger } from '@moldau/client';
-import { RetriableError } from '@moldau/connect/toolkit';
 import type { Change } from '../changes.ts';
 import type { TimeZone } from '../column-values.ts';
 import type { Query } from '../../database/postgres-database.ts';
 import { enterReplicaMode } from '../replica-mode.ts';
 import { ownTableExists } from '../../database/trusted-owners.ts';
+import type { RoundTransaction } from '../round/round-transaction.ts';
 import { quoteTable, readTable, runDdl } from '../table-definition.ts';
 import { adoptKey } from './adopt-key.ts';
 import { applyMigration } from './apply-migration.ts';
@@ -24,7 +23,6 @@ import { swapEnumNames } from './enum-names.ts';
 import {
   advanceShape,
   createSourceShape,
-  describeShape,
   fitToShape,
   listDeclaredTypes,
   type SourceShape,
@@ -53,7 +51,7 @@ type StoredTable = Following | { readonly state: 'several-sources' } | { readonl
 export class FollowedTables {
   readonly #options: FollowedTablesOptions;
   readonly #shapes: string;
-  /** The tables of the current batch, sorted so that all writers lock them in the same order. */
+  /** The tables of the current batch. */
   readonly #tables = new Map<string, Following>();
   readonly #types = new Map<string, SourceTypes>();
   #isKnownToExist = false;
@@ -63,12 +61,8 @@ export class FollowedTables {
     this.#shapes = quoteTable(`${options.offsetsTable}_shapes`);
   }
 
-  /**
-   * Starts a batch, and applies the migrations that it reveals. Call it outside of a transaction.
-   *
-   * @param fence runs first in each transaction, and throws if the writer has lost its partition
-   */
-  async follow(query: Query, changes: readonly Change[], fence: () => Promise<void>): Promise<void> {
+  /** Starts a batch, and applies the migrations that it reveals. Call it first in a step of the round. */
+  async follow(query: Query, changes: readonly Change[], round: RoundTransaction): Promise<void> {
     this.#tables.clear();
     this.#types.clear();
     if (!(this.#isKnownToExist ||= await ownTableExists(query, this.#shapes))) {
@@ -80,16 +74,17 @@ export class FollowedTables {
       this.#isKnownToExist = await ownTableExists(query, this.#shapes);
     }
     const byTable = Map.groupBy(changes, ({ table }) => table);
-    for (const table of [...byTable.keys()].sort()) {
-      // The commit of the rows makes this one durable too.
-      await query('begin; set constraints all immediate; set local synchronous_commit = off');
-      await fence();
-      const { rows } = await query<{ content: StoredTable }>(
-        `insert into ${this.#shapes} as t values ($1, '{"state":"new"}') on conflict (name) do update set content = t.content returning content`,
-        [table],
+    for (const table of byTable.keys()) {
+      await query('begin');
+      const before = await this.#lock(query, table);
+      const stored = await this.#advance(
+        query,
+        table,
+        JSON.parse(before) as StoredTable,
+        byTable.get(table)!,
+        round,
       );
-      const stored = await this.#advance(query, table, rows[0]!.content, byTable.get(table)!);
-      await this.#store(query, table, stored);
+      if (JSON.stringify(stored) !== before) await this.#store(query, table, stored);
       await query('commit');
       if (stored.state !== 'following') continue;
       this.#tables.set(table, stored);
@@ -113,25 +108,7 @@ export class FollowedTables {
     return { ...fitted, cleared: [...fitted.cleared, FORMER_KEY_COLUMN] };
   }
 
-  /**
-   * Keeps other writers from migrating the batch's tables until the transaction ends.
-   *
-   * @throws RetriableError if one has done so since `follow`
-   */
-  async lock(query: Query): Promise<void> {
-    for (const [table, followed] of this.#tables) {
-      const { rows } = await query<{ content: StoredTable }>(
-        `select content from ${this.#shapes} where name = $1 for ${followed.formerKeys.length > 0 ? 'update' : 'share'}`,
-        [table],
-      );
-      const stored = rows[0]?.content;
-      if (stored?.state !== 'following' || describe(stored) !== describe(followed))
-        throw new RetriableError(`Another partition has migrated the table ${table}.`);
-      this.#tables.set(table, stored);
-    }
-  }
-
-  /** Call it after `lock` and before the writes, with the batch's original changes. */
+  /** Call it before the writes, with the batch's original changes. */
   async deleteStaleRows(query: Query, changes: readonly Change[]): Promise<void> {
     for (const [table, { formerKeys }] of this.#tables) {
       if (formerKeys.length === 0) continue;
@@ -151,11 +128,21 @@ export class FollowedTables {
         await this.#store(query, table, { ...followed, formerKeys: [] });
   }
 
+  /** Returns the stored text. Another sink can write the same table. */
+  async #lock(query: Query, table: string): Promise<string> {
+    const select = `select content::text from ${this.#shapes} where name = $1 for update`;
+    const { rows } = await query<{ content: string }>(select, [table]);
+    if (rows.length > 0) return rows[0]!.content;
+    await query(`insert into ${this.#shapes} values ($1, '{"state":"new"}') on conflict do nothing`, [table]);
+    return await this.#lock(query, table);
+  }
+
   async #advance(
     query: Query,
     table: string,
     initial: StoredTable,
     changes: readonly Change[],
+    round: RoundTransaction,
   ): Promise<StoredTable> {
     const { logger } = this.#options;
     let stored = initial;
@@ -164,6 +151,7 @@ export class FollowedTables {
     if (stored.state === 'following' && stored.formerKeys.length > 0)
       if ((await readTable(query, table))?.columns.has(FORMER_KEY_COLUMN) !== true) stored.formerKeys = [];
     let isRetyped = false;
+    const session = { query, defineTypes: (statements: string[]) => round.defineTypes(query, statements) };
     for (const change of changes) {
       const { event } = change;
       if (event === undefined || change.formerKey !== undefined) continue;
@@ -174,7 +162,7 @@ export class FollowedTables {
           shape: createSourceShape(change, event),
           formerKeys: [],
         };
-        await adoptKey(query, change, stored.shape);
+        await adoptKey(session, change, stored.shape);
       }
       if (stored.source !== event.source) {
         logger.warn(
@@ -194,11 +182,13 @@ export class FollowedTables {
       };
       logger.info({ event: 'sink.table_migrated', table, ...fields }, 'following a migration of the source');
       await new WaitingRows(this.#options).migrate(query, table, migration);
-      stored.formerKeys = await applyMigration(query, change, migration, stored.formerKeys);
+      stored.formerKeys = await applyMigration(session, change, migration, stored.formerKeys);
       isRetyped ||= retyped.length > 0;
     }
-    if (isRetyped && stored.state === 'following')
-      await swapEnumNames(query, table, listDeclaredTypes(stored.shape));
+    if (isRetyped && stored.state === 'following') {
+      const types = listDeclaredTypes(stored.shape);
+      round.addFinalStep(`enums of ${table}`, () => round.use((last) => swapEnumNames(last, table, types)));
+    }
     return stored;
   }
 
@@ -219,8 +209,4 @@ export async function readShape(
     table,
   ]);
   return rows[0]?.content.state === 'following' ? rows[0].content.shape : undefined;
-}
-
-function describe({ shape, formerKeys }: Following): string {
-  return `${formerKeys.length} ${describeShape(shape)}`;
 }

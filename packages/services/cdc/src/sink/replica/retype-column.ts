@@ -10,20 +10,25 @@ import type { Change } from '../changes.ts';
 import { familyOf, newColumn, TEXT_COLUMN, toDefinition } from '../column-types.ts';
 import { type Column, quoteTable, readTable } from '../table-definition.ts';
 import { findDestinationType } from './destination-types.ts';
-import { createEnum, extendEnum, hasSameOrder } from './enum-labels.ts';
-import { lockEnumNames } from './enum-names.ts';
+import { extendEnum, hasSameOrder } from './enum-labels.ts';
 import type { Retype } from './source-shape.ts';
 import { hasType, isRetyped } from './type-changes.ts';
 
+export interface MigrationSession {
+  readonly query: Query;
+  /** See `RoundTransaction.defineTypes`. */
+  readonly defineTypes: (statements: string[]) => Promise<void>;
+}
+
 export async function retypeColumn(
-  query: Query,
+  session: MigrationSession,
   change: Change,
   { name, keepsValues = false }: Retype,
 ): Promise<void> {
-  if (change.types?.get(name)?.labels !== undefined) await lockEnumNames(query);
+  const { query } = session;
   const { columns, primaryKey } = (await readTable(query, change.table))!;
   const current = columns.get(name)!;
-  const target = await provideColumn(query, change, name, current);
+  const target = await provideColumn(session, change, name, current);
   const column = quoteIdentifier(name);
   const alter = `alter table ${quoteTable(change.table)} alter ${column}`;
   const retype = `${alter} type ${toDefinition(target)}`;
@@ -61,17 +66,14 @@ export function needsRetype(column: Column | undefined, change: Change, retype: 
   return isRetyped(formerType, type) && (hasType(column, formerType) || !hasType(column, type));
 }
 
-/**
- * Returns the column for a field of the change, after it has created the enum that the column needs.
- *
- * @throws RetriableError after it has extended an enum, which rolls the transaction back
- */
+/** Returns the column for a field of the change, after it has created the enum that the column needs. */
 export async function provideColumn(
-  query: Query,
+  session: MigrationSession,
   change: Change,
   name: string,
   former?: Column,
 ): Promise<Column> {
+  const { query } = session;
   const type = change.types?.get(name);
   const column =
     (type && (await findDestinationType(query, change, name, type))) ?? inferColumn(change, name);
@@ -79,23 +81,9 @@ export async function provideColumn(
   const used = former?.enum ? await readUsedLabels(query, change.table, name, former) : [];
   const statements = extendEnum(column.enum, type!.labels!, used);
   if (statements.length === 0) return column;
-  if (column.enum.isMissing === true) {
-    await query(statements.join('; '));
-    // Another writer can have created it first, with other labels.
-    return await provideColumn(query, change, name, former);
-  }
-  // A new label is usable only after its commit. The rollback can also undo the creation of the enum.
-  await query('rollback');
-  const message = `The enum ${column.enum.type} needs new labels, so the migration starts again.`;
-  await query([createEnum(column.enum.type, column.enum.labels), ...statements].join('; ')).catch(
-    (cause: unknown) => {
-      // Without the lock, the name can already belong to another enum, which lacks a neighboring label.
-      throw cause instanceof RecordError
-        ? new RetriableError(`${message} ${cause.message}`, { cause })
-        : cause;
-    },
-  );
-  throw new RetriableError(message);
+  await session.defineTypes(statements);
+  // Another sink can have created the enum first, with other labels.
+  return column.enum.isMissing === true ? await provideColumn(session, change, name, former) : column;
 }
 
 /** @param kinds values of `pg_constraint.contype` */

@@ -126,15 +126,6 @@ export function fitToShape(shape: SourceShape, change: Change): Change | undefin
   return { ...change, fields, cleared };
 }
 
-/** Returns a text that changes whenever the result of `fitToShape` can. */
-export function describeShape({ keySignature, keyTypes, columns, retired }: SourceShape): string {
-  return JSON.stringify([
-    keySignature,
-    keyTypes,
-    [...columns, ...retired].map(({ name, type, declared }) => [name, type?.family, declared?.type]),
-  ]);
-}
-
 /** Whether the source is known to allow rows that are equal in these columns. */
 export function lacksUnique({ key, unique }: SourceShape, columns: readonly string[]): boolean {
   return unique !== undefined && ![key, ...unique].some((each) => isSameSet(each, columns));

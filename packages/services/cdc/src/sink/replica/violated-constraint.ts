@@ -68,7 +68,8 @@ export async function dropViolatedConstraint(
   // Another writer can have removed it before this one has the lock.
   await query(`lock table ${quoteTable(table)}`);
   const violated = await findViolatedConstraint(query, table, error);
-  await query(`${violated?.removal ?? ''} commit`);
+  if (violated !== undefined) await query(violated.removal);
+  await query('commit');
   if (violated === undefined) return;
   logger.warn(
     { event: 'sink.constraint_dropped', table, constraint: violated.name },

@@ -1,14 +1,23 @@
-// Applies the changes of waiting-rows.ts in the background, and reports those that keep waiting.
+// Applies the changes of waiting-rows.ts at the end of a round, or else in the background. It reports those
+// that keep waiting.
 //
 //     write each change ─> write the remaining ones at once ─> report them
 //
 // Several workers can run it at once, because it locks each change. postgres-sink.ts stops other clusters.
 //
-// Invariant: a unique constraint is dropped only after the source has dropped it, and a row has violated it
-// for OVERDUE_MS. Time alone proves nothing, because the other row's partition or copy can lag.
+// Invariant: a unique constraint is dropped only after the source has dropped it, and a row violates it at
+// a boundary or for OVERDUE_MS. Time alone proves nothing, because the other row's partition or copy can lag.
 
 import type { Logger } from '@moldau/client';
-import { asSentence, bisectBatch, errorMessage, type SetAsideTable } from '@moldau/connect/toolkit';
+import {
+  asSentence,
+  bisectBatch,
+  describeSince,
+  errorMessage,
+  RetriableError,
+  RewindError,
+  type SetAsideTable,
+} from '@moldau/connect/toolkit';
 import { sqlState } from '@moldau/postgres';
 import type { Clock, Timer } from '@moldau/runtime';
 import type { PostgresDatabase, Query } from '../../database/postgres-database.ts';
@@ -40,6 +49,14 @@ interface Conflict {
   readonly error: unknown;
 }
 
+/** At a boundary, no later change can free a row, so nothing is gained by waiting. */
+interface Pass {
+  readonly database: Pick<PostgresDatabase, 'use'>;
+  readonly isAtBoundary: boolean;
+}
+
+/** An exchange or a dropped constraint takes effect in the next pass. */
+const MAX_PASSES_WITHOUT_PROGRESS = 4;
 const PAGE_ROWS = 100;
 const FIRST_DELAY_MS = 50;
 const MAX_DELAY_MS = 2000;
@@ -53,8 +70,6 @@ export class WaitingRowWriter {
   readonly rows: WaitingRows;
   readonly #options: WaitingRowWriterOptions;
   readonly #reasons = new Map<string, string>();
-  /** The tables of this pass that have foreign keys, and whose changes can wait for each other. */
-  readonly #related = new Set<string>();
   /** Set while a pass is scheduled or running. */
   #timer: Timer | undefined;
   #delayMs = FIRST_DELAY_MS;
@@ -77,6 +92,23 @@ export class WaitingRowWriter {
     this.#schedule(FIRST_DELAY_MS);
   }
 
+  /** The final step of a round. It leaves to the background what it cannot write. */
+  async settle(round: Pass['database'], isAtBoundary: boolean): Promise<void> {
+    if (!isAtBoundary) return this.wake();
+    let fewest = Infinity;
+    for (let passes = 0; passes < MAX_PASSES_WITHOUT_PROGRESS; passes++) {
+      const count = await round.use((query) => this.rows.count(query));
+      if (count === 0) return;
+      if (count < fewest) passes = 0;
+      fewest = count;
+      await this.#writeTables(
+        { database: round, isAtBoundary },
+        await round.use((query) => this.rows.listTables(query)),
+      );
+    }
+    this.wake();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -93,20 +125,31 @@ export class WaitingRowWriter {
     // The partitions' writers report an outage.
     const tables = await database.use((query) => this.rows.listTables(query)).catch(() => undefined);
     for (const name of this.#reasons.keys()) if (tables?.includes(name) === false) this.#reasons.delete(name);
-    this.#related.clear();
-    for (const table of tables ?? [])
-      await this.#attempt(table, async (query) => this.#report(table, await this.#writeTable(query, table)));
-    const related = [...this.#related];
-    if (related.length > 1)
-      await this.#attempt(related[0]!, (query) => exchangeRows(query, this.rows, related));
+    await this.#writeTables({ database, isAtBoundary: false }, tables ?? []);
     this.#timer = undefined;
     this.#delayMs = Math.min(2 * this.#delayMs, MAX_DELAY_MS);
     if (this.#isDue || tables?.length !== 0)
       this.#schedule(Math.max(this.#delayMs, clock.monotonic() - startedAtMs));
   }
 
-  async #attempt(table: string, work: (query: Query) => Promise<void>): Promise<void> {
-    await this.#options.database.use(work).catch((error: unknown) => {
+  async #writeTables(pass: Pass, tables: readonly string[]): Promise<void> {
+    // The changes of tables with foreign keys can wait for each other.
+    const related: string[] = [];
+    for (const table of tables)
+      await this.#attempt(pass, table, async (query) =>
+        this.#report(table, await this.#writeTable(query, table, pass, related)),
+      );
+    if (related.length > 1)
+      await this.#attempt(pass, related[0]!, (query) => exchangeRows(query, this.rows, related));
+  }
+
+  async #attempt(
+    { database, isAtBoundary }: Pass,
+    table: string,
+    work: (query: Query) => Promise<void>,
+  ): Promise<void> {
+    await database.use(work).catch((error: unknown) => {
+      if (isAtBoundary && (error instanceof RetriableError || error instanceof RewindError)) throw error;
       // The next pass follows a deadlock with a partition's writer.
       if (sqlState((error as Error).cause) !== DEADLOCK_DETECTED) this.#report(table, errorMessage(error));
     });
@@ -121,7 +164,12 @@ export class WaitingRowWriter {
   }
 
   /** Returns why changes are overdue, if they are. */
-  async #writeTable(query: Query, table: string): Promise<string | undefined> {
+  async #writeTable(
+    query: Query,
+    table: string,
+    { isAtBoundary }: Pass,
+    related: string[],
+  ): Promise<string | undefined> {
     const { clock, followsSource, mode, offsetsTable, logger } = this.#options;
     if (!(await tableExists(query, quoteTable(table))))
       return `The table no longer exists. If you do not need it, delete its rows from ${this.rows.table}.`;
@@ -133,7 +181,7 @@ export class WaitingRowWriter {
     const isOverdue = clock.now() - row.since >= OVERDUE_MS;
     const waits = `The sink waits for the changes of another row. ${asSentence(errorMessage(error))}`;
     const violated = await findViolatedConstraint(query, table, error);
-    if (violated !== undefined && isOverdue && followsSource) {
+    if (violated !== undefined && (isOverdue || isAtBoundary) && followsSource) {
       const shape = await readShape(query, offsetsTable, table);
       const { kind, columns } = violated;
       if (
@@ -146,12 +194,12 @@ export class WaitingRowWriter {
       }
     }
     const hasForeignKeys = (await readTable(query, table))?.hasSideEffects === true;
-    if (mode === 'upsert' && clock.now() - row.since >= EXCHANGE_AFTER_MS) {
+    if (mode === 'upsert' && (isAtBoundary || clock.now() - row.since >= EXCHANGE_AFTER_MS)) {
       await exchangeRows(query, this.rows, [table]);
-      if (hasForeignKeys) this.#related.add(table);
+      if (hasForeignKeys) related.push(table);
     }
     if (!isOverdue) return undefined;
-    const sentences = [waits];
+    const sentences = [describeSince(row.since), waits];
     if (violated !== undefined)
       sentences.push(`If the source has no such constraint, run: ${violated.removal}`);
     if (hasForeignKeys)

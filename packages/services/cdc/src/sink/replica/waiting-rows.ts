@@ -45,6 +45,11 @@ export class WaitingRows {
     return (await query<WaitingRow>(text, [this.connector])).rows.map(({ name }) => name);
   }
 
+  async count(query: Query): Promise<number> {
+    const text = `select count(*)::int from ${this.table} where connector = $1`;
+    return (await query<{ count: number }>(text, [this.connector])).rows[0]!.count;
+  }
+
   /** Removes and returns the waiting changes of the rows' keys. */
   async take(query: Query, rows: readonly Row[]): Promise<WaitingRow[]> {
     const taken: WaitingRow[] = [];

@@ -20,6 +20,7 @@
 import type { TopicPartition } from '@moldau/client';
 import {
   ConnectorFailure,
+  type PartitionEnd,
   RetriableError,
   type SourceOffset,
   type SourceTopics,
@@ -198,6 +199,29 @@ export class WrittenPartitions {
     const checks = await this.#topics.checkRecords(records);
     return earlier.find((_, index) => checks[index]!.state === 'present');
   }
+}
+
+/** Returns the offset after the last record in each partition of a page. It omits what is malformed. */
+export function listEnds({ entries }: SourceOffset): PartitionEnd[] {
+  return (Array.isArray(entries) ? (entries as unknown[]) : []).flatMap((entry) => {
+    const [topic, partition, , mark] = Array.isArray(entry) ? (entry as unknown[]) : [];
+    const offset: unknown = Array.isArray(mark) ? mark[0] : undefined;
+    if (typeof topic !== 'string' || !isIndex(partition) || !isIndex(offset)) return [];
+    return { topic, partition, end: offset + 1 };
+  });
+}
+
+/** Like `listEnds`, for the partitions that a position carries. */
+export function listRecentEnds({ moldau_partitions: recent = '[]' }: SourceOffset): PartitionEnd[] {
+  try {
+    return listEnds({ entries: JSON.parse(recent as string) });
+  } catch {
+    return [];
+  }
+}
+
+function isIndex(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 function marksOf([, , , ...marks]: Entry): Mark[] {

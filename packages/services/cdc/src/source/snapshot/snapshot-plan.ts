@@ -476,6 +476,11 @@ export class SnapshotPlan {
     if (table.needsSample === true) this.requestSample(table);
   }
 
+  /** True while the copy of a table without a key is ahead of the stream. */
+  get hasOverlaps(): boolean {
+    return this.#overlaps.length > 0;
+  }
+
   addOverlap(overlap: Overlap): void {
     this.#overlaps.push(overlap);
     this.isChanged = true;

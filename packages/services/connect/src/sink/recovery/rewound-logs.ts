@@ -53,6 +53,12 @@ export interface RewoundLogsOptions {
     | { readonly findLeadingGap: (partition: TopicPartition) => Promise<number | undefined> }
     | undefined;
   readonly readCommit: (partition: TopicPartition, signal: AbortSignal) => Promise<Commit | undefined>;
+  /** Runs a write that belongs to no batch. */
+  readonly write: <T>(
+    partition: TopicPartition,
+    ownerEpoch: number | undefined,
+    work: () => Promise<T>,
+  ) => Promise<T>;
 }
 
 export interface CheckedWriter extends OpenedWriter {
@@ -280,7 +286,8 @@ export class RewoundLogs {
     const { offset, isPartial } = await findAbortedTail(kafka, partition, resumeOffset, signal);
     if (!isRewind && offset === resumeOffset && !isPartial) return undefined;
     const baseVersion = isRewind ? findPreviousBaseVersion(history.checked) : history.baseVersion;
-    const result = await writer.undoInserts?.({ offset, resumeOffset, baseVersion });
+    const undo = async () => await writer.undoInserts?.({ offset, resumeOffset, baseVersion });
+    const result = await this.#options.write(partition, history.checked.epochs?.owner, undo);
     const undone = result && { ...result, keepsRows: result.keepsRows || isPartial };
     if (undone !== undefined && (isRewind ? undone.hasEverDeleted : undone.deletedRows > 0))
       state.awaitedOffset = resumeOffset;

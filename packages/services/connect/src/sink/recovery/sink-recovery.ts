@@ -47,6 +47,9 @@ export interface SinkRecoveryOptions {
   /** Aborted when the task ends. */
   readonly signal: AbortSignal;
   readonly onFailure: (error: unknown) => void;
+  readonly onOwner: (epoch: number | undefined) => void;
+  /** Called when no partition is left to check. */
+  readonly onChecked: () => void;
 }
 
 const MAX_CHECK_RETRIES = 8;
@@ -66,6 +69,10 @@ export class SinkRecovery {
 
   constructor(options: SinkRecoveryOptions) {
     this.#options = options;
+  }
+
+  get isChecking(): boolean {
+    return this.#isChecking;
   }
 
   /**
@@ -118,8 +125,9 @@ export class SinkRecovery {
 
   /** Calls `reopen` for each open pipeline when the cluster becomes a drill, or takes over. */
   watchOwner(reopen: (pipeline: PartitionPipeline, error: RewindError) => void): void {
-    const { kafka, consumer, pipelines, signal, onFailure } = this.#options;
+    const { kafka, consumer, pipelines, signal, onFailure, onOwner } = this.#options;
     watchOwner(kafka, signal, (state) => {
+      if (state.kind === 'owner') onOwner(state.epoch);
       for (const pipeline of pipelines.values()) {
         const { history } = pipeline;
         if (
@@ -176,6 +184,7 @@ export class SinkRecovery {
     } finally {
       this.#isChecking = false;
     }
+    this.#options.onChecked();
   }
 
   async #checkIdle(partition: TopicPartition): Promise<void> {
@@ -187,8 +196,8 @@ export class SinkRecovery {
     try {
       if (!this.#opensIdle && !(await this.#wasUndeleted(partition.topic))) return;
       await this.#lock(partition).run(async () => {
-        if (!this.#isAssigned(partition) || pipelines.get(partitionKey(partition))?.isClosed === false)
-          return;
+        const current = pipelines.get(partitionKey(partition));
+        if (!this.#isAssigned(partition) || (current?.isClosed === false && current.hasStarted)) return;
         const { writer } = await this.#open(partition, AbortSignal.any([done.signal, signal]));
         await writer.discard();
       });
