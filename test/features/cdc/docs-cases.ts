@@ -70,7 +70,8 @@ export const CASES: CaseTable = {
 
   async "the outbox guide's programs and router publish their events"(f) {
     const guide = localizeGuide(f, 'outbox.md');
-    await f.sql(`${guide('sql')[0]}
+    const [grant, ownTable] = guide('sql');
+    await f.sql(`${ownTable}
       create table outbox_events (id text primary key, aggregatetype text, aggregateid text, payload text)`);
     const publish = async (line: string, programs: readonly string[]): Promise<ProgramProcess> => {
       const cdc = await startCommand(f, line, /^Following the changes/);
@@ -82,6 +83,7 @@ export const CASES: CaseTable = {
       return cdc;
     };
     const forOrders = await publish(guide('sh')[0]!, guide('ts skip').slice(0, 2));
+    await f.sql(`create role ${f.name}_app; ${grant!.replace('TO app', `TO ${f.name}_app`)}`);
     const orders = f.follow('orders');
     await f.until(() => orders.length === 2);
     await forOrders.terminate();
