@@ -1,13 +1,10 @@
 // Finds the records of a period that neither a topic nor its archive has any more.
-//
-// Invariant: a gap counts unless all of its records are known to be older than the period.
 
+import { findArchiveGaps } from '@moldau/archive-format/archive-gaps';
 import type { ArchiveTable } from '@moldau/archive-format/archive-table';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 
-/** The default of message.timestamp.after.max.ms. */
-const MAX_TIMESTAMP_AHEAD_MS = 3_600_000;
 const MAX_LISTED_GAPS = 5;
 
 interface Period {
@@ -31,14 +28,10 @@ export function describeArchiveGaps(
   outcome: string,
 ): CommandFailure | undefined {
   const gaps = [...new Set([...table.partitions, ...sinkStarts.keys()])].flatMap((partition) => {
-    const { next = 0, gap } = table.findPosition(partition) ?? {};
-    const needed = next > 0 ? next : (sinkStarts.get(partition) ?? Infinity);
-    const logStart = logStarts.get(partition) ?? 0;
-    return [
-      ...(gap !== undefined && gap.foundAtMs + MAX_TIMESTAMP_AHEAD_MS >= fromMs ? [gap] : []),
-      // The sink stores this gap when it runs again.
-      ...(needed < logStart ? [{ start: needed, end: logStart }] : []),
-    ].map(({ start, end }) => `offsets ${start} to ${end - 1} of partition ${partition}`);
+    const starts = { logStart: logStarts.get(partition), sinkStart: sinkStarts.get(partition) };
+    return findArchiveGaps({ ...table.findPosition(partition), ...starts })
+      .filter(({ maxTimeMs }) => maxTimeMs >= fromMs)
+      .map(({ start, end }) => `offsets ${start} to ${end - 1} of partition ${partition}`);
   });
   if (gaps.length === 0) return undefined;
   const omitted = gaps.splice(MAX_LISTED_GAPS).length;

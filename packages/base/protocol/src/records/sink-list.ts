@@ -64,6 +64,17 @@ export class SinkList {
     return this.#sinks.get(toKey(id));
   }
 
+  /** Returns the lowest offset that a sink without a commit must deliver, for each partition of the topic. */
+  findStarts(topic: string): Map<number, number> {
+    const found = new Map<number, number>();
+    for (const [name, start] of this.sinks.flatMap(({ starts }) => Object.entries(starts))) {
+      const partition = Number(name.slice(name.lastIndexOf('-') + 1));
+      if (name === `${topic}-${partition}`)
+        found.set(partition, Math.min(start, found.get(partition) ?? Infinity));
+    }
+    return found;
+  }
+
   /** Ignores a gap of an earlier topic with the same name. */
   findGap(id: GapId, topicId: string): SinkGap | undefined {
     const gap = this.#gaps.get(toKey(id));

@@ -55,19 +55,9 @@ export class SinkListTopic {
     await this.read();
   }
 
-  /**
-   * Returns the lowest offset that a sink without a commit must deliver, for each partition of the topic. The
-   * result is empty if the client may not read the list.
-   */
+  /** See `SinkList.findStarts`. The result is empty if the client may not read the list. */
   async findStarts(topic: string): Promise<Map<number, number>> {
-    const { sinks } = await this.read().catch(rethrowUnlessDenied);
-    const found = new Map<number, number>();
-    for (const [name, start] of sinks.flatMap(({ starts }) => Object.entries(starts))) {
-      const partition = Number(name.slice(name.lastIndexOf('-') + 1));
-      if (name === `${topic}-${partition}`)
-        found.set(partition, Math.min(start, found.get(partition) ?? Infinity));
-    }
-    return found;
+    return (await this.read().catch(rethrowUnlessDenied)).findStarts(topic);
   }
 
   /** Accepts the gaps and the unhandled dead letters of a sink. Resolves to undefined if it is unknown. */

@@ -35,6 +35,7 @@ const source: TopicSource = {
   fetch: (topic, ranges) => call('fetch', topic, ranges),
   retainsSince: (topic, timeMs) => call('retainsSince', topic, timeMs),
   followHistories: (topic, stored) => call('followHistories', topic, stored),
+  findSinkStarts: (topic) => call('findSinkStarts', topic),
   readRegistry: (path) => call('readRegistry', path),
   readArchive: (topic, request) => call('readArchive', topic, request),
 };

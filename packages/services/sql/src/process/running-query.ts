@@ -166,7 +166,7 @@ function callSource(
   if (typeof name === 'string') {
     if (name.length > MAX_ARGUMENT_LENGTH)
       throw new QueryError('INVALID_QUERY', `A name has more than ${MAX_ARGUMENT_LENGTH} characters.`);
-    if (method === 'describeTopic') return source.describeTopic(name);
+    if (method === 'describeTopic' || method === 'findSinkStarts') return source[method](name);
     if (method === 'readRegistry') return source.readRegistry(name);
     if ((method === 'findOffsets' || method === 'retainsSince') && typeof detail === 'number')
       return source[method](name, detail);

@@ -9,6 +9,7 @@ import type { Notice } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import { readRegistry } from './read-registry.ts';
 import { type OpenArchive, ServedArchives } from './served-archives.ts';
+import { readSinkStarts } from './sink-starts.ts';
 import { TopicSnapshot } from './topic-snapshot.ts';
 import type {
   ArchiveRequest,
@@ -72,6 +73,10 @@ export class KafkaSource implements TopicSource {
 
   followHistories(topic: string, stored: readonly StoredHistory[]): Promise<FollowedHistories> {
     return this.#withSnapshot(topic, (snapshot) => snapshot.followHistories(stored));
+  }
+
+  findSinkStarts(topic: string): Promise<ReadonlyMap<number, number>> {
+    return this.#translate(readSinkStarts(this.#options.kafka, topic, this.#signal), topic);
   }
 
   readRegistry(path: string): Promise<string | undefined> {

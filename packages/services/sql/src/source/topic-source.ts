@@ -21,6 +21,8 @@ export interface TopicSource {
   fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
   /** Returns the histories as their sink would store them if it read the topic now. */
   followHistories(topic: string, stored: readonly StoredHistory[]): Promise<FollowedHistories>;
+  /** Returns, by partition, the first offset that a sink without a commit must deliver. */
+  findSinkStarts(topic: string): Promise<ReadonlyMap<number, number>>;
   /** Returns the body of a GET request to the schema registry, or undefined if there is no such resource. */
   readRegistry(path: string): Promise<string | undefined>;
   /**

@@ -7,6 +7,7 @@
 // The sink's history is opaque here. It says which offsets the archive has, also after a restore or an
 // undeletion that the sink has not seen yet.
 
+import { type ArchiveGap, findArchiveGaps } from '@moldau/archive-format/archive-gaps';
 import type { DataFile } from '@moldau/archive-format/manifests';
 import { listUndelivered, parseHistory, type SinkHistory } from '@moldau/client/service';
 import type { Notice } from '../../query.ts';
@@ -15,13 +16,8 @@ import type { ArchiveSummary, OffsetRange, TopicSource } from '../../source/topi
 import { findExpiredPeriod } from '../expired-period.ts';
 import type { ScanBounds } from '../table.ts';
 
-interface Gap extends OffsetRange {
-  /** No missing record has a later timestamp. */
-  readonly maxTimeMs: number;
-}
+type Gap = ArchiveGap & OffsetRange;
 
-/** The default of message.timestamp.after.max.ms. */
-const MAX_TIMESTAMP_AHEAD_MS = 3_600_000;
 const MAX_LISTED_RANGES = 3;
 
 export class ArchiveCoverage {
@@ -52,9 +48,13 @@ export class ArchiveCoverage {
     }));
     const followed = extent && (await source.followHistories(topic, stored));
     const coverage = new ArchiveCoverage(topic, summary, source, extent !== undefined);
+    let sinkStarts: ReadonlyMap<number, number> | undefined;
     for (const partition of new Set([...summary.positions.keys(), ...(extent?.ranges.keys() ?? [])])) {
-      const text = followed?.get(partition) ?? summary.positions.get(partition)?.history;
-      coverage.#addPartition(partition, parseHistory(text), extent?.ranges[partition]);
+      const history = parseHistory(followed?.get(partition) ?? summary.positions.get(partition)?.history);
+      const log = extent?.ranges[partition];
+      if (history.deliveries.next === 0 && (log?.start ?? 0) > 0)
+        sinkStarts ??= await source.findSinkStarts(topic);
+      coverage.#addPartition(partition, history, log, sinkStarts?.get(partition));
     }
     return coverage;
   }
@@ -108,18 +108,20 @@ export class ArchiveCoverage {
     return notices;
   }
 
-  #addPartition(partition: number, history: SinkHistory, log: OffsetRange | undefined): void {
+  #addPartition(
+    partition: number,
+    history: SinkHistory,
+    log: OffsetRange | undefined,
+    sinkStart?: number,
+  ): void {
     const { gap } = this.#summary.positions.get(partition) ?? {};
     const { repeated, deliveries } = history;
-    const start = log?.start ?? Infinity;
     if (repeated !== undefined) this.#repeated.push({ partition, ...repeated });
-    if (gap !== undefined && gap.start < start)
-      this.#gaps.push({ partition, ...gap, maxTimeMs: gap.foundAtMs + MAX_TIMESTAMP_AHEAD_MS });
+    for (const found of findArchiveGaps({ next: deliveries.next, gap, logStart: log?.start, sinkStart }))
+      // The query reads from the topic what an undeletion has brought back.
+      if (found.start < (log?.start ?? Infinity)) this.#gaps.push({ partition, ...found });
     this.#startsLate ||= (deliveries.bounds[0] ?? log?.start ?? 0) > 0;
     if (log === undefined) return;
-    // The sink is so far behind that the retention has overtaken it.
-    if (deliveries.next > 0 && deliveries.next < start)
-      this.#gaps.push({ partition, start: deliveries.next, end: start, maxTimeMs: Infinity });
     for (const [round, range] of listUndelivered(history, log).entries())
       (this.rounds[round] ??= []).push({ partition, ...range });
   }

@@ -7,11 +7,12 @@ import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { startConnectors } from '@moldau/connect';
+import { SinkListTopic } from '@moldau/connect/inspect';
 import { openStoreFromUrl } from '@moldau/connect/store';
 import { deliverAcrossRewinds, takeOver } from '@moldau/connect/test-support';
 import { overrideLimits } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import { waitUntil } from '@moldau/runtime/test-support';
+import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { createTopicSchema } from '@moldau/schemas/client/topic-schema';
 import { startBroker } from '@moldau/testing';
@@ -331,6 +332,27 @@ void test('reports records that expired before the sink read them, also after it
   await f.expect([3, 4], /^$/, '_offset >= 3');
   await f.archive(2);
   await f.expect([0, 1, 3, 4], /offsets 2 to 2 of partition 0/);
+});
+
+void test("reports a gap before a partition's first archived record, unless the sink has started later", async (t) => {
+  const f = await setUp(t);
+  await f.kafka.admin.topics.addPartitions({ topic: 'clicks', total: 3 });
+  const send = (partition: number, n: number) => f.producer.send('clicks', { ...click(n), partition });
+  const expire = (partition: number) =>
+    f.kafka.admin.topics.deleteRecords({ topic: 'clicks', partition, before: 1 });
+  await Promise.all([send(0, 0), send(1, 1)]);
+  await expire(1);
+  {
+    await using sink = await f.startSink();
+    const sinks = new SinkListTopic(f.kafka, t.signal);
+    await eventually(async () => assert.equal((await sinks.findStarts('clicks')).get(2), 0));
+    await waitUntil(() => sink.status.connectors[0]!.records === 1);
+  }
+  await f.expect([0]);
+  await send(2, 2);
+  await expire(2);
+  await f.expect([0], /offsets 0 to 0 of partition 2/);
+  await f.expect([0], /^$/, '_partition = 0');
 });
 
 void test('reports records that were deleted from the start of a batch before the sink read it', async (t) => {

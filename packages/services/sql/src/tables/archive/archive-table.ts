@@ -227,6 +227,7 @@ function withoutRecords(source: TopicSource): TopicSource {
     retainsSince: async () => false,
     fetch: async () => [],
     followHistories: async () => new Map(),
+    findSinkStarts: async () => new Map(),
     readRegistry: (path) => source.readRegistry(path),
     readArchive: (topic, request) => source.readArchive(topic, request),
   };
