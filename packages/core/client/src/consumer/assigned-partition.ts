@@ -413,9 +413,10 @@ export class AssignedPartition {
   /**
    * Reads up to `max` records.
    *
+   * @param returnsEmpty whether to return a read that has only skipped offsets
    * @throws KafkaError see `PartitionBuffer.read`
    */
-  poll(max: number): ReadRecords | undefined {
+  poll(max: number, returnsEmpty = false): ReadRecords | undefined {
     const allProcessed = !this.hasUnprocessed;
     try {
       for (;;) {
@@ -429,6 +430,11 @@ export class AssignedPartition {
           return read;
         }
         // The read skipped only transaction markers or aborted batches, so there is nothing to process.
+        if (returnsEmpty) {
+          this.#delivered = position;
+          this.#onDelivered(position);
+          return read;
+        }
         if (allProcessed) {
           this.#delivered = position;
           this.done(position);

@@ -139,6 +139,11 @@ export interface RecordSource<R = ConsumerRecord> {
    * `stalled`.
    */
   stallReason?: (() => string | undefined) | undefined;
+  /**
+   * Set by code that stores its own position. A poll then also returns a result without records, whose
+   * `nextOffset` is after transaction markers or aborted records.
+   */
+  pollsEmpty?: boolean;
 }
 
 /**

@@ -54,6 +54,7 @@ export interface PolledSlice extends FetchedRecords {
 
 export class BufferedSource implements RecordSource {
   stallReason: (() => string | undefined) | undefined;
+  pollsEmpty = false;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;
   readonly #queue = new Fifo<AssignedPartition>();
@@ -255,7 +256,7 @@ export class BufferedSource implements RecordSource {
     for (;;) {
       let read: ReadRecords | undefined;
       try {
-        read = partition.poll(maxRecords);
+        read = partition.poll(maxRecords, this.pollsEmpty);
       } catch (error) {
         if (
           error instanceof DeserializationError &&

@@ -14,6 +14,7 @@ import {
 } from '@moldau/client/service';
 import { invariant } from '@moldau/primitives';
 import type { AdmittedRecords, RawConsumerRecord } from '../convert-records.ts';
+import { isAtChange } from '../recovery/check-history.ts';
 import { DeliveryLog } from './delivery-log.ts';
 import type { Redrives, SelectedRecords } from './redrives.ts';
 
@@ -46,6 +47,14 @@ export class DestinationHistory {
     this.#options = options;
     this.#deliveries = new DeliveryLog(checked.deliveries);
     this.#current = checked;
+  }
+
+  /**
+   * True from a change of the log until its first new record. Until then, the position must not pass a
+   * transaction marker, because it tells the next task that the change is still to be handled.
+   */
+  get awaitsRecord(): boolean {
+    return isAtChange(this.#current);
   }
 
   /**

@@ -447,6 +447,12 @@ void test('a replica reports that deleted rows can be missing until a record fol
     await simulation.sleep(20 * SECOND);
     await restore(simulation, backup);
     assert.equal(isWaiting(), true);
+    const aborted = simulation.kafka.producer({ transactionalId: 'shop' }).transaction(async (open) => {
+      await open.send('clicks', { value: '9' });
+      throw new Error('declined');
+    });
+    await assert.rejects(aborted, /declined/);
+    await simulation.sleep(20 * SECOND);
     await running.close();
     running = await run(simulation, replica.sink);
     await simulation.sleep(20 * SECOND);
