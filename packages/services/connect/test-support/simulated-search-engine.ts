@@ -149,7 +149,7 @@ export class SimulatedSearchEngine {
     );
     const items = actions.map(({ type, conditions, source }) => {
       const name = conditions['_index']!;
-      const id = conditions['_id']!;
+      const id = conditions['_id'] ?? `generated-${this.#sequence}`;
       const index = this.#find(name);
       let response: SearchResponse;
       if (requiredAliases.has(name) && index?.aliases.has(name) !== true)
