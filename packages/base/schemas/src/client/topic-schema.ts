@@ -5,6 +5,7 @@
 //
 // Invariants:
 // - encode() drops no property. Avro and Protobuf reject an undeclared one, and JSON keeps it.
+// - encode() writes nothing in plain text that the schema's rules would encrypt.
 // - Only the code of the schema's own language is loaded.
 
 import { sourcePartSchema } from '../codec/adapt-value.ts';
@@ -13,6 +14,7 @@ import { parseJson } from '../data/json.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
 import type { Data, DataSchema } from '../data/schema.ts';
 import type { SchemaType } from '../language.ts';
+import { rejectEncryptionRules } from './encryption-rules.ts';
 import { type RegistryClient, RegistryError, type ResolvedSchema } from './registry-client.ts';
 import { loadFormat, withTimeout } from './schema-decoder.ts';
 import { writeFrame } from './wire-format.ts';
@@ -26,7 +28,7 @@ export interface TopicSchema {
   /**
    * Validates a value, and returns the bytes of its record.
    *
-   * @throws DataError
+   * @throws DataError, or MoldauError INVALID_ARGUMENT if the schema has an encryption rule
    */
   encode(data: Data): Uint8Array;
 }
@@ -79,7 +81,14 @@ export async function findTopicSchema(
   if (latest === undefined) return undefined;
   // After a restore, the registry can assign an id again.
   if (latest.id === previous?.id && latest.schema === previous.text) return previous;
-  return await createTopicSchema(await registry.resolve(latest), latest.id);
+  const schema = await createTopicSchema(await registry.resolve(latest), latest.id);
+  if (latest.ruleSet === undefined) return schema;
+  // A reader needs only the types, so the lookup itself succeeds.
+  const encode = (data: Data): Uint8Array => {
+    rejectEncryptionRules(latest);
+    return schema.encode(data);
+  };
+  return { ...schema, encode };
 }
 
 function compile<Result>(id: number, parse: () => Result): Result {

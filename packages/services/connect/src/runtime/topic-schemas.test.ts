@@ -13,6 +13,7 @@ import type { SinkRecord } from '../api/writer-api.ts';
 import { startConnectors } from '../process/start-connectors.ts';
 import { convertRecords, type RawConsumerRecord } from '../sink/convert-records.ts';
 import { findRegistry } from './registry-finder.ts';
+import { classifyRecordError, serializeRecord } from '../source/source-record.ts';
 import { TopicSchemas } from './topic-schemas.ts';
 
 const jsonSchema = (properties: object) =>
@@ -53,6 +54,26 @@ test('follows new versions, and reports an outage of the registry', async () => 
   await Promise.all([getLater(), schemas.get('orders')]);
   await waitUntil(() => schemas.warning === undefined);
   assert.equal((await schemas.get('clicks'))?.id, 2);
+});
+
+test('a source writes nothing that a rule would encrypt, and no record is rejected for it', async () => {
+  await using registry = await startTestRegistry();
+  const ruleSet = { domainRules: [{ name: 'hide', kind: 'TRANSFORM', mode: 'WRITEREAD', type: 'ENCRYPT' }] };
+  await registry.client.register('orders-value', { ...ORDER, ruleSet });
+  const topicSchemas = new TopicSchemas(
+    async () => ({ state: 'found', client: registry.client }),
+    SimulatedScheduler.fromSeed(1).clock,
+    recordInto([]),
+  );
+  const conversion = { key: undefined, value: undefined, transform: undefined, topicSchemas };
+  const serialize = async (value: unknown) => await serializeRecord({ value }, 'orders', conversion);
+  for (const value of [{ id: 1 }, '{"id":1}'])
+    await assert.rejects(serialize(value), (error: Error) => {
+      assert.match(error.message, /rule of the type ENCRYPT/);
+      return classifyRecordError(error) === undefined;
+    });
+  const encrypted = Buffer.from([0, 0, 0, 0, 1, 2]);
+  assert.deepEqual((await serialize(encrypted))?.record.value, encrypted);
 });
 
 test('finds the registry only if it is served, used and reachable', async () => {

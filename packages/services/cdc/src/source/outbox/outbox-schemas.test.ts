@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RetriableError } from '@moldau/connect/toolkit';
+import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { OutboxSchemas } from './outbox-schemas.ts';
 
@@ -85,8 +85,21 @@ test('the daily limit applies only to new schemas', async () => {
   assert.equal(await send({ schema }), 'id 7');
 });
 
-function found(): Response {
-  return Response.json({ id: 7, subject: 'events-value', version: 1, schema: '"string"' });
+test('an event whose schema has an encryption rule is neither published nor set aside', async () => {
+  const withRule = (disabled: boolean) =>
+    found({ ruleSet: { domainRules: [{ type: 'ENCRYPT', disabled }] } });
+  const registering = (url: string) =>
+    url.endsWith('/versions') ? withRule(false) : Response.json({ error_code: 40_403 }, { status: 404 });
+  for (const respond of [() => withRule(false), registering])
+    await assert.rejects(
+      setUp(respond).send(),
+      (error) => error instanceof ConnectorFailure && /7 of events-value.* ENCRYPT/.test(error.message),
+    );
+  assert.equal(await setUp(() => withRule(true)).send(), 'id 7');
+});
+
+function found(fields: object = {}): Response {
+  return Response.json({ ...fields, id: 7, subject: 'events-value', version: 1, schema: '"string"' });
 }
 
 function unavailable(): Response {

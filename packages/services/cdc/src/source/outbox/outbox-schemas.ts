@@ -4,7 +4,8 @@
 //
 // Invariants:
 // - Requests go only to the configured registry, a converter's registry, or the one that brokers advertise.
-// - An event never fails the source, and delays it for a limited time.
+// - An event delays the source for a limited time. It fails the source only if its schema has an encryption
+//   rule, because the topic of rejected events would have its plain text too.
 // - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
 import {
@@ -14,11 +15,12 @@ import {
   type OutboxPart,
 } from '@moldau/client/outbox-message';
 import type { BytesWithoutId } from '@moldau/client/serde';
-import { RetriableError, type SourceTransactions } from '@moldau/connect/toolkit';
+import { ConnectorFailure, RetriableError, type SourceTransactions } from '@moldau/connect/toolkit';
 import { parseHttpUrl } from '@moldau/primitives';
 import { LOOPBACK_HOST } from '@moldau/schemas/client/advertised-urls';
+import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
 import type { Clock } from '@moldau/runtime';
-import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
+import { RegistryClient, RegistryError, type SchemaVersion } from '@moldau/schemas/client/registry-client';
 import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { hash } from 'node:crypto';
 
@@ -41,6 +43,7 @@ export type CompletedEvent =
   | { readonly ok: true; readonly record: CompleteMessage }
   | { readonly ok: false; readonly reason: string };
 
+type FoundSchema = Pick<SchemaVersion, 'id' | 'ruleSet'>;
 type KnownAddresses = Pick<SourceTransactions, 'findClusterRegistry' | 'registries'>;
 
 /** It outlives the source's sessions, so that a retry does not reset its limits. */
@@ -70,6 +73,7 @@ export class OutboxSchemas {
    * Returns the record to publish, or why the event has no schema id.
    *
    * @throws RetriableError if the registry is unavailable, and the source can still wait for it
+   * @throws ConnectorFailure if the schema has an encryption rule
    */
   async complete(message: OutboxMessage): Promise<CompletedEvent> {
     try {
@@ -89,7 +93,7 @@ export class OutboxSchemas {
     const { body, ...fields } = part;
     const request = hash('sha256', JSON.stringify(fields));
     try {
-      const id = this.#ids.get(request) ?? (await this.#findId(topic, part));
+      const id = this.#ids.get(request) ?? toPlainId(part.subject, await this.#findSchema(topic, part));
       if (this.#wait?.request === request) this.#wait = undefined;
       if (this.#ids.size === MAX_CACHED_IDS) this.#ids.clear();
       this.#ids.set(request, id);
@@ -114,13 +118,13 @@ export class OutboxSchemas {
     return totalMs;
   }
 
-  async #findId(topic: string, part: BytesWithoutId): Promise<number> {
+  async #findSchema(topic: string, part: BytesWithoutId): Promise<FoundSchema> {
     const { subject, schema, schemaType, normalize } = part;
     const { client, isAssumed } = await this.#chooseRegistry(part.registry);
     const request = [subject, { schema, schemaType }, { normalize }] as const;
     const registers = part.autoRegister && [`${topic}-key`, `${topic}-value`].includes(subject);
     try {
-      return (await client.lookup(...request)).id;
+      return await client.lookup(...request);
     } catch (error) {
       if (!(registers && error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
     }
@@ -133,9 +137,9 @@ export class OutboxSchemas {
         'REJECTED',
         `The source has reached its daily limit of new schemas. Register the schema under ${subject}`,
       );
-    const { id } = await client.register(...request);
+    const registered = await client.register(...request);
     this.#day.registeredChars += chars;
-    return id;
+    return registered;
   }
 
   /**
@@ -156,6 +160,20 @@ export class OutboxSchemas {
     if (isAssumed && !address.endsWith(BUILT_IN_PATH)) throw toUnknownRegistryError(text);
     return { client: await cluster.connect(), isAssumed };
   }
+}
+
+/** @throws ConnectorFailure */
+function toPlainId(subject: string, found: FoundSchema): number {
+  try {
+    rejectEncryptionRules(found);
+  } catch (cause) {
+    throw new ConnectorFailure(
+      `An outbox event has the schema ${found.id} of ${subject}. ${(cause as Error).message} To publish it ` +
+        'unencrypted, disable the rule and delete the versions that have it.',
+      { cause },
+    );
+  }
+  return found.id;
 }
 
 function toUnknownRegistryError(url: string): RegistryError {
