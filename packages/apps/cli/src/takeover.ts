@@ -61,9 +61,9 @@ async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<v
         formerOwner === null
           ? 'It will run the connectors, which make their destinations match its records.'
           : `It will replace the owner at ${formerOwner}.`;
-      return [`${drillReason ?? 'The broker is not a drill.'} ${effect}`, ...describeLoss(preview)].join(
-        '\n',
-      );
+      const backup = preview.hasBackup ? '' : ' It has no --backup, and will go on without a backup.';
+      const summary = `${drillReason ?? 'The broker is not a drill.'} ${effect}${backup}`;
+      return [summary, ...describeLoss(preview)].join('\n');
     });
   const message = await request(dryRun);
   const { ownerEpoch, drillReason, formerOwner, backupError, pointTimeMs, discarded } = message;

@@ -21,7 +21,7 @@ export interface OwnerFileContent {
   readonly tokens: readonly string[];
   /** The sequence of the last successful claim, or 0. */
   readonly sequence: number;
-  /** The backup of that claim. */
+  /** The backup of that claim, until a takeover without a backup gives it up. */
   readonly backupId?: string | undefined;
   /**
    * The version of the metadata as the process of that claim left it. A later start raises the version

@@ -67,6 +67,28 @@ async function copyFiles(fixture: BackupFixture, hasBackup = true): Promise<Simu
   return node;
 }
 
+test('a start without the former backup is a problem, until the backup is back or a takeover gives it up', () =>
+  simulate(async (fixture, primary) => {
+    const restart = async (hasBackup: boolean): Promise<string> => {
+      await primary.stop();
+      fixture.setBackup(primary, hasBackup);
+      await primary.start();
+      await primary.sleep(SETTLE_MS);
+      return await problemsOf(primary);
+    };
+    const dropped = /^warning backup: This data has had a backup/;
+    assert.match(await restart(false), dropped);
+    assert.equal(await restart(true), '');
+    assert.match(await restart(false), dropped);
+    await contextOf(primary).owner.takeOver(true);
+    assert.match(await restart(false), dropped);
+    await takeOver(primary);
+    assert.deepEqual([await problemsOf(primary), await restart(false)], ['', '']);
+    await put(primary, 't', 'b');
+    assert.equal(await restart(true), '');
+    assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+  }));
+
 describe('a takeover', () => {
   test('reports the records that only the backup has, also those of an unknown topic', () =>
     simulate(async (fixture, primary) => {
@@ -254,7 +276,7 @@ describe('a moved directory', () => {
         await moved.start();
         await moved.sleep(SETTLE_MS);
         assert.deepEqual([stateOf(moved), contextOf(moved).owner.runsCollectors], ['moved', true]);
-        assert.match(await problemsOf(moved), /^critical drill/);
+        assert.match(await problemsOf(moved), /^critical drill.*$/);
         await takeOver(moved);
         await moved.stop();
         await moved.start();

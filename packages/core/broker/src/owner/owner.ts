@@ -181,6 +181,11 @@ export class Owner {
     return this.isFullCopy || this.isDrill;
   }
 
+  /** True if the data directory has had a backup, runs without one, and no takeover has given it up. */
+  get hasDroppedBackup(): boolean {
+    return this.#backup === undefined && this.#file.content.backupId !== undefined && !this.isPassive;
+  }
+
   /** True if the owner record named this process at the last check. */
   get isConfirmed(): boolean {
     return this.#standing === 'confirmed' && !this.isPassive;
@@ -256,7 +261,8 @@ export class Owner {
   }
 
   /**
-   * Raises the owner epoch, and ends a drill. Of two concurrent takeovers, one becomes a drill again.
+   * Raises the owner epoch, and ends a drill. Of two concurrent takeovers, one becomes a drill again. A node
+   * without a backup gives up the one that it had.
    * @throws MetadataError
    */
   async takeOver(dryRun: boolean): Promise<TakeoverReport> {
@@ -289,7 +295,8 @@ export class Owner {
         { event: 'owner.took_over', ownerEpoch: metadata.image.ownerEpoch, formerOwner },
         'broker has taken over',
       );
-      if (hasBackup) await this.#checkBriefly();
+      // After a failure, the health report keeps the problem.
+      await (hasBackup ? this.#checkBriefly() : this.#file.update({ backupId: undefined }).catch(() => {}));
       backupError = this.#error ?? null;
     }
     return {

@@ -149,6 +149,7 @@ export class ProcessHealth {
       certificates: this.#expiries,
       identity: this.#identityProblems(),
       backup: this.#backup(),
+      hasDroppedBackup: this.#sources.owner.hasDroppedBackup,
       drill: this.#sources.owner.drill,
       sinks,
       isFenced: isFrozen(metadata.image),

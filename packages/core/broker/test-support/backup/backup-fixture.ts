@@ -16,7 +16,7 @@ import {
   type RestoreOptions,
   type RestoreReport,
 } from '@moldau/storage-tools/restore';
-import { Backup, type BackupOptions } from '../../src/backup/backup.ts';
+import { Backup, type BackupOptions, type BackupSources } from '../../src/backup/backup.ts';
 import { BackupCipher } from '../../src/backup/backup-cipher.ts';
 import { decodeManifest, type StoredManifest } from '../../src/backup/manifest.ts';
 import { silentLogger } from '../../src/instrumentation/logger.ts';
@@ -59,6 +59,7 @@ export class BackupFixture {
   readonly #network: SimulatedNetwork;
   readonly #options: FixtureOptions;
   readonly #views = new Map<SimulatedCluster, ReturnType<SimulatedObjectStore['forProcess']>>();
+  readonly #hasBackup = new Map<SimulatedCluster, boolean>();
   #nodes = 0;
 
   constructor(options: FixtureOptions = {}) {
@@ -90,16 +91,25 @@ export class BackupFixture {
     const mount = `${this.#nodes}`;
     const place = { path: '/data', inode: '1', birthTime: '1', machine: undefined, device: mount, mount };
     const identify = async () => ({ ...place, ...this.identities.get(node) });
+    const flags = this.#hasBackup;
+    const createBackup = (sources: BackupSources) =>
+      new Backup({ retentionMs: 24 * HOUR_MS, ...options, openStore }, sources);
     const node: SimulatedCluster = new SimulatedCluster({
       shared: { scheduler: this.scheduler, network: this.#network, hostPrefix: `n${this.#nodes++}-` },
       config: hasBackup ? config : [...config, ...configWithoutBackup],
       durability,
       wrapDisk: (disk) => Object.assign(disk, { identify }),
-      createBackup: hasBackup
-        ? (sources) => new Backup({ retentionMs: 24 * HOUR_MS, ...options, openStore }, sources)
-        : undefined,
+      get createBackup() {
+        return flags.get(node) ? createBackup : undefined;
+      },
     });
+    this.setBackup(node, hasBackup);
     return node;
+  }
+
+  /** Decides whether the node's next start has a backup. */
+  setBackup(node: SimulatedCluster, hasBackup: boolean): void {
+    this.#hasBackup.set(node, hasBackup);
   }
 
   /** Makes every request of one node fail, until the returned function is called. */

@@ -61,6 +61,7 @@ export const PROBLEM_CODES = [
   'sink_gap',
   'dead_letters',
   'retention_waits',
+  'backup.dropped',
   'backup.damaged',
   'backup.full_copy',
   'backup.unread',

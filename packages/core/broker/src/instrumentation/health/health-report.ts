@@ -155,6 +155,7 @@ export interface HealthFacts extends Partial<ClusterFacts>, Omit<ServiceFacts, '
   readonly drill?: DrillFacts | undefined;
   /** Undefined without `--backup`. */
   readonly backup?: BackupFacts | undefined;
+  readonly hasDroppedBackup?: boolean;
 }
 
 export interface HealthProblem {
@@ -548,7 +549,17 @@ function checkStalledConnectors({ stalledConnectors = [], nowMs }: HealthFacts):
     });
 }
 
-function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
+function checkBackup({ backup, hasDroppedBackup }: HealthFacts): HealthProblem | undefined {
+  if (hasDroppedBackup === true)
+    return {
+      id: 'backup',
+      code: 'backup.dropped',
+      values: [],
+      severity: 'warning',
+      message:
+        'This data has had a backup, but the broker runs without --backup. New records are in no backup.',
+      action: 'Restart the broker with its --backup. To give up the backup, run "moldau takeover".',
+    };
   if (backup === undefined) return undefined;
   const { ageMs, hasPoint, damage, error, unreadError, fullCopyError } = backup;
   if (damage !== undefined)
