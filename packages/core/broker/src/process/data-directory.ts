@@ -215,12 +215,15 @@ export async function checkDataFormat(disk: Disk, directory: string): Promise<nu
   );
 }
 
+/** A data directory has this file once its process has joined a cluster. */
+export const CLUSTER_FILE = 'metadata/cluster.json';
+
 /**
  * Throws if the directory holds data of the other storage engine. Without this check, omitting --cluster by
  * mistake would start an empty standalone broker, and clients would recreate their topics in it.
  */
 async function checkEngine(disk: Disk, directory: string, isCluster: boolean): Promise<void> {
-  const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';
+  const otherEnginePath = isCluster ? 'logs' : CLUSTER_FILE;
   if (!(await disk.exists(`${directory}/${otherEnginePath}`))) return;
   throw new DataDirectoryError(
     'ENGINE_MISMATCH',

@@ -24,6 +24,7 @@ import { checkPostgresConnections, openPostgres } from '../../storage/postgres/p
 import { PostgresMetrics } from '../../storage/postgres/postgres-metrics.ts';
 import { ServerGate } from '../../storage/postgres/server-gate.ts';
 import type { CleanupStack } from '../cleanup-stack.ts';
+import { CLUSTER_FILE } from '../data-directory.ts';
 import type { StorageOptions } from '../storage.ts';
 import { waitForService } from '../wait-for-service.ts';
 import { prepareSchema } from './cluster-schema.ts';
@@ -84,6 +85,7 @@ export async function openClusterDatabase(
       ...options,
       tables: new PostgresOwnership(queries),
       databaseName: database.name,
+      address: database.name,
       leaseMs,
       isStorageReplicated,
     });
@@ -104,7 +106,8 @@ export async function openClusterDatabase(
     logger.warn({ event: 'cluster.read_only' }, 'broker runs in read-only mode on a copy of the database');
   } else {
     await prepareSchema(schema);
-    gate.start(await waitForService(options, () => guard.start()), (connection, admission) =>
+    const isMember = await options.disk.exists(`${options.dir}/${CLUSTER_FILE}`);
+    gate.start(await waitForService(options, () => guard.start(isMember)), (connection, admission) =>
       guard.admit({
         ...admission,
         tables: new PostgresOwnership(connection),

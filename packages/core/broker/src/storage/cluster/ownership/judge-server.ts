@@ -5,6 +5,7 @@
 // the brokers last used, and each broker that has survived compares the new server with its own memory.
 //
 //   another database identity ---------------------------------------------------> a copy
+//   the same timeline, at another address, for a new data directory --------------> a copy
 //   the same timeline ------------------------------------------------------------> complete
 //   a new timeline -+- it was no running standby (a point-in-time recovery) ------> a copy
 //                   +- it was the provider's own standby ------------------------> complete
@@ -113,6 +114,16 @@ export function findCopy(seen: Observation, isSurvivor = false): 'copy' | 'recov
   // power failure of all machines, only the standbys that follow the server tell the two apart.
   const isFollowed = listAll(record.standbys).some((name) => listAll(standbys).includes(name));
   return startedAtMs <= lastUsedAtMs || isFollowed ? undefined : 'recovered';
+}
+
+/**
+ * Returns true if the server looks like a restart of the recorded one, but has another address. So does a
+ * snapshot or a clone that gets its own brokers.
+ */
+export function isRelocated(seen: Observation, address: string): boolean {
+  const { record, server } = seen;
+  if (record?.address === undefined || isPromoted(seen)) return false;
+  return record.instance !== server.instance && record.address !== address;
 }
 
 /** Returns true if the server may have been promoted since the record was written. */

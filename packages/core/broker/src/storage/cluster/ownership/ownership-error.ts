@@ -5,6 +5,7 @@ import type { BlockReason } from './ownership-tables.ts';
  * Why a broker cannot use a database. A takeover (`moldau takeover`) makes a database the cluster's.
  * - Any BlockReason: brokers must not use the database until an operator runs a takeover. See `CAUSES`.
  * - `recovered`: the server has a new timeline, but was no running standby.
+ * - `relocated`: the server has restarted at another address, and the broker's data directory is new.
  * - `bucket-behind`: the bucket lacks an ownership object (under `owner/`) that the database has written.
  * - `superseded`: the database went through a takeover while this broker was running.
  * - `metadata-lost`: a new server lacks metadata that this running broker has seen.
@@ -14,6 +15,7 @@ import type { BlockReason } from './ownership-tables.ts';
 export type OwnershipErrorCode =
   | BlockReason
   | 'recovered'
+  | 'relocated'
   | 'bucket-behind'
   | 'superseded'
   | 'metadata-lost'
@@ -40,6 +42,9 @@ const CAUSES: Readonly<Record<OwnershipErrorCode, string>> = {
   recovered:
     'The server was recovered from a backup, or it is a standby that was not running when its primary ' +
     'failed. Acknowledged records may be missing from it.',
+  relocated:
+    'The brokers last used this database at another address, so it can be a snapshot or a clone. If only ' +
+    'the address has changed, first start a broker that still has its data directory.',
   lost:
     'The database has lost commits that it had acknowledged. A stale standby was promoted, or a backup was ' +
     'restored.',

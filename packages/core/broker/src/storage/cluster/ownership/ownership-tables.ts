@@ -59,6 +59,8 @@ export interface ServerRecord extends ServerIdentity {
   readonly standbys: Standbys;
   /** True if the provider keeps every commit through a failover. */
   readonly isStorageReplicated: boolean;
+  /** The hosts by which a broker has last found this instance. Absent after a takeover. */
+  readonly address?: string;
   /** Present if this timeline was not known to be complete when the brokers first used it. */
   readonly doubt?: {
     /** The server instance on which the doubt began. */

@@ -80,7 +80,7 @@ class Process {
   offline: number[] = [];
   readonly fatal: string[] = [];
 
-  constructor(fixture: Fixture, index: number, isStorageReplicated = false) {
+  constructor(fixture: Fixture, index: number, isStorageReplicated = false, address = 'db:5432') {
     const { clock } = fixture.scheduler;
     this.#fixture = fixture;
     this.#index = index;
@@ -101,6 +101,7 @@ class Process {
     this.guard = new ServerGuard({
       tables,
       databaseName: 'db',
+      address,
       clock,
       leaseMs: LEASE_MS,
       isStorageReplicated,
@@ -312,6 +313,33 @@ describe('a broker that starts', () => {
       );
       assert.deepEqual([outcome, fixture.database.row.blocked], [expected, kind === 'dump' ? 'copy' : null]);
     });
+
+  it('refuses a snapshot or a clone at another address, unless a member has used it', async () => {
+    for (const isStorageReplicated of [false, true]) {
+      const fixture = await Fixture.start('', isStorageReplicated);
+      if (isStorageReplicated) fixture.database.timeline = null;
+      await fixture.failOver('snapshot');
+      const start = (isMember: boolean) =>
+        new Process(fixture, 3, isStorageReplicated, 'staging:5432').guard.start(isMember);
+      for (const _ of ['first', 'again']) await assert.rejects(start(false), { code: 'relocated' });
+      await start(true);
+      await start(false);
+    }
+  });
+
+  it('accepts another address for a running server, after a promotion and after a takeover', async () => {
+    const fixture = await Fixture.start('sync');
+    const start = (address: string) => new Process(fixture, 3, false, address).guard.start();
+    await start('pooler:6432');
+    await fixture.scheduler.runFor(LEASE_MS);
+    assert.equal(fixture.database.record?.address, 'pooler:6432');
+    await fixture.failOver('promotion');
+    await start('standby:5432');
+    await fixture.failOver('snapshot');
+    await fixture.database.finishTakeover(createRecord(await fixture.database.observe(false)));
+    fixture.database.restart();
+    await start('moved:5432');
+  });
 
   it('trusts a synchronous standby only once a broker of its primary has found its last renewal', async () => {
     for (const witness of ['data directory', 'survivor']) {

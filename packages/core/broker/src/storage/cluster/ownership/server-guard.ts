@@ -22,6 +22,7 @@ import {
   findCopy,
   isOpen,
   isPromoted,
+  isRelocated,
   judgeServer,
   lacksSynchronousStandby,
   type Testimony,
@@ -54,6 +55,8 @@ export interface ServerGuardOptions {
   readonly tables: OwnershipTables;
   /** The name of the database, for messages. */
   readonly databaseName: string;
+  /** The hosts and ports of its URL. Without them, a copy at another address passes for a restart. */
+  readonly address?: string;
   readonly clock: Clock;
   readonly logger?: StorageLogger | undefined;
   readonly leaseMs: number;
@@ -110,12 +113,18 @@ export class ServerGuard {
 
   /**
    * Checks the server at startup, and returns its instance.
+   * @param isMember true if the data directory has been in the cluster. It then checks its own last commits.
    * @throws OwnershipError or DatabaseError
    */
-  async start(): Promise<string> {
-    const { tables, clock, isStorageReplicated } = this.#options;
+  async start(isMember = false): Promise<string> {
+    const { tables, clock, isStorageReplicated, address } = this.#options;
     this.#contactMs = clock.monotonic();
-    await this.#judge(tables, await tables.observe(isStorageReplicated));
+    const seen = await tables.observe(isStorageReplicated);
+    const isUnsuspected = seen.blocked === null && findCopy(seen) === undefined;
+    // A member can still show that the server is the original, so this is not stored.
+    if (isUnsuspected && !isMember && address !== undefined && isRelocated(seen, address))
+      throw this.#error('relocated');
+    await this.#judge(tables, seen);
     return this.#seen!.server.instance;
   }
 
@@ -284,7 +293,7 @@ export class ServerGuard {
       const isWitness = isOpen(doubt) && doubt!.witnesses.includes(this.#broker?.session().id ?? '');
       const testimony =
         isAdmission || isWitness ? await this.#testify(tables, admission?.isAhead) : undefined;
-      const verdict = judgeServer(seen, testimony);
+      const verdict = this.#addAddress(seen, judgeServer(seen, testimony));
       // A restarted server may not accept writes, which must not keep the process from reading.
       const canWait = isAdmission && !isPromoted(seen);
       if (verdict.renewal !== undefined || !(canWait || isDeepStrictEqual(seen.record, verdict.record))) {
@@ -296,6 +305,13 @@ export class ServerGuard {
       this.#publishDoubts();
       return verdict;
     }
+  }
+
+  /** Brokers can have different URLs, so a running one does not replace the address of the same instance. */
+  #addAddress({ record, server }: Observation, verdict: Verdict): Verdict {
+    const isKept = this.#seen !== undefined && record?.instance === server.instance;
+    const address = (isKept ? record.address : undefined) ?? this.#options.address;
+    return address === undefined ? verdict : { ...verdict, record: { ...verdict.record, address } };
   }
 
   async #throwIfUnusable(tables: OwnershipTables, seen: Observation, isSurvivor: boolean): Promise<void> {
