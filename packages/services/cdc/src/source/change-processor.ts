@@ -418,7 +418,7 @@ export class ChangeProcessor implements AsyncDisposable {
       .then((completed) =>
         completed.ok
           ? events.addOutboxRecord(toPublishedRecord(completed.record), event, transaction)
-          : events.addRejected(event, completed.reason),
+          : events.addRejected({ ...event, isSecret: completed.isSecret }, completed.reason),
       );
   }
 }

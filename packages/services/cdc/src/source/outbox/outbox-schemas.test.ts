@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
+import { RetriableError } from '@moldau/connect/toolkit';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { OutboxSchemas } from './outbox-schemas.ts';
 
@@ -85,16 +85,13 @@ test('the daily limit applies only to new schemas', async () => {
   assert.equal(await send({ schema }), 'id 7');
 });
 
-test('an event whose schema has an encryption rule is neither published nor set aside', async () => {
+test('an event whose schema has an encryption rule gets no id', async () => {
   const withRule = (disabled: boolean) =>
     found({ ruleSet: { domainRules: [{ type: 'ENCRYPT', disabled }] } });
   const registering = (url: string) =>
     url.endsWith('/versions') ? withRule(false) : Response.json({ error_code: 40_403 }, { status: 404 });
   for (const respond of [() => withRule(false), registering])
-    await assert.rejects(
-      setUp(respond).send(),
-      (error) => error instanceof ConnectorFailure && /7 of events-value.* ENCRYPT/.test(error.message),
-    );
+    assert.match(await setUp(respond).send(), /^secret: .*7 of events-value.* ENCRYPT/);
   assert.equal(await setUp(() => withRule(true)).send(), 'id 7');
 });
 
@@ -129,6 +126,7 @@ function setUp(respond: (url: string) => Response) {
       ...fields,
     } as const;
     const event = await schemas.complete({ topic: 'events', key: null, value, headers: [] });
+    if (!event.ok && event.isSecret) return `secret: ${event.reason}`;
     return event.ok ? `id ${Buffer.from(event.record.value as Uint8Array).readInt32BE(1)}` : event.reason;
   };
   return { send, clock };

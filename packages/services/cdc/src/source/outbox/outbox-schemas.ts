@@ -4,8 +4,8 @@
 //
 // Invariants:
 // - Requests go only to the configured registry, a converter's registry, or the one that brokers advertise.
-// - An event delays the source for a limited time. It fails the source only if its schema has an encryption
-//   rule, because the topic of rejected events would have its plain text too.
+// - An event delays the source for a limited time, and causes no failure here.
+// - An event whose schema has an encryption rule gets no id.
 // - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
 import {
@@ -15,7 +15,7 @@ import {
   type OutboxPart,
 } from '@moldau/client/outbox-message';
 import type { BytesWithoutId } from '@moldau/client/serde';
-import { ConnectorFailure, RetriableError, type SourceTransactions } from '@moldau/connect/toolkit';
+import { RetriableError, type SourceTransactions } from '@moldau/connect/toolkit';
 import { parseHttpUrl } from '@moldau/primitives';
 import { LOOPBACK_HOST } from '@moldau/schemas/client/advertised-urls';
 import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
@@ -41,7 +41,7 @@ const ADVICE =
 
 export type CompletedEvent =
   | { readonly ok: true; readonly record: CompleteMessage }
-  | { readonly ok: false; readonly reason: string };
+  | { readonly ok: false; readonly reason: string; readonly isSecret?: true };
 
 type FoundSchema = Pick<SchemaVersion, 'id' | 'ruleSet'>;
 type KnownAddresses = Pick<SourceTransactions, 'findClusterRegistry' | 'registries'>;
@@ -73,7 +73,6 @@ export class OutboxSchemas {
    * Returns the record to publish, or why the event has no schema id.
    *
    * @throws RetriableError if the registry is unavailable, and the source can still wait for it
-   * @throws ConnectorFailure if the schema has an encryption rule
    */
   async complete(message: OutboxMessage): Promise<CompletedEvent> {
     try {
@@ -81,6 +80,7 @@ export class OutboxSchemas {
       const value = await this.#addId(message.topic, message.value);
       return { ok: true, record: { ...message, key, value } };
     } catch (cause) {
+      if (cause instanceof EncryptionRuleError) return { ok: false, reason: cause.message, isSecret: true };
       if (!(cause instanceof RegistryError)) throw cause;
       const reason = describeFailure(message.topic, cause);
       const isSchemaFault = ['NOT_FOUND', 'INCOMPATIBLE', 'REJECTED'].includes(cause.code);
@@ -162,16 +162,14 @@ export class OutboxSchemas {
   }
 }
 
-/** @throws ConnectorFailure */
+class EncryptionRuleError extends Error {}
+
+/** @throws EncryptionRuleError */
 function toPlainId(subject: string, found: FoundSchema): number {
   try {
     rejectEncryptionRules(found);
   } catch (cause) {
-    throw new ConnectorFailure(
-      `An outbox event has the schema ${found.id} of ${subject}. ${(cause as Error).message} To publish it ` +
-        'unencrypted, disable the rule and delete the versions that have it.',
-      { cause },
-    );
+    throw new EncryptionRuleError(`It has the schema ${found.id} of ${subject}. ${(cause as Error).message}`);
   }
   return found.id;
 }

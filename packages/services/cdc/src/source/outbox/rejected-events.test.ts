@@ -7,7 +7,7 @@ const ROUTER = { 'transforms.route.type': 'io.debezium.transforms.outbox.EventRo
 const MASK = { 'transforms.mask.type': 'MaskField$Value', 'transforms.mask.fields': 'card' };
 
 /** Returns the text of all that the topic receives. */
-function reject(transforms: readonly string[], mode: string): string {
+function reject(transforms: readonly string[], mode: string, isSecret = false): string {
   const chain = planTransforms(
     { transforms, predicates: [] },
     { ...ROUTER, ...MASK },
@@ -21,7 +21,7 @@ function reject(transforms: readonly string[], mode: string): string {
     { warn() {} } as never,
     chain,
   );
-  const event = { lsn: 1, origin: 'outbox', content: Buffer.from('card 4111') };
+  const event = { lsn: 1, origin: 'outbox', content: Buffer.from('card 4111'), isSecret };
   const [record] = rejected.setUntransformedAside(event, '4111 is invalid');
   return Buffer.from(record!.value as Uint8Array).toString() + JSON.stringify(record!.headers);
 }
@@ -31,4 +31,10 @@ test('keeps the values of a rejected event only if no transform hides a field', 
   assert.throws(() => reject(['route', 'mask'], 'fail'), /cannot be published/);
   assert.throws(() => reject(['route', 'mask'], 'warn'), /of outbox .* would reveal the fields/);
   assert.doesNotMatch(reject(['route', 'mask'], 'skip'), /4111/);
+});
+
+test('keeps no value that a rule would have encrypted, and drops it only with skip', () => {
+  for (const mode of ['warn', 'fail'])
+    assert.throws(() => reject(['route'], mode, true), /r would reveal it too/);
+  assert.doesNotMatch(reject(['route'], 'skip', true), /card/);
 });

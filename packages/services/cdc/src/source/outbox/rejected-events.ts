@@ -5,7 +5,8 @@
 //
 // Invariants:
 // - The content is in parts that fit into a topic with the default limit.
-// - No value is written that a transform would have masked or removed. Only `skip` drops such values.
+// - No value is written that a transform would have masked or removed, or that a rule would have encrypted.
+//   Only `skip` drops such values.
 
 import type { Logger } from '@moldau/client';
 import {
@@ -29,6 +30,8 @@ export interface RawEvent {
   /** The prefix of a logical message, or the qualified name of a table. */
   readonly origin: string;
   readonly content: Uint8Array;
+  /** True if the event's schema has an encryption rule, so that no topic may get its content. */
+  readonly isSecret?: boolean | undefined;
   /** True if its writer needed no grant. Such an event never fails the task. */
   readonly isUnauthorized?: true;
 }
@@ -58,8 +61,14 @@ export class RejectedEvents {
    * @throws ConnectorFailure if the config asks for a failure instead
    */
   setAside(event: RawEvent, cause: string, published?: string): SourceRecord[] {
-    const { lsn, origin, content } = event;
+    const { lsn, origin, isSecret = false } = event;
     const { rejectedTopic: topic, configs } = this.#config;
+    if (isSecret && configs['event.processing.failure.handling.mode'] !== 'skip')
+      throw new ConnectorFailure(
+        `${describeRejection(event, cause)} ${topic} would reveal it too. To drop such events, set ` +
+          '"event.processing.failure.handling.mode" to skip.',
+      );
+    const content = isSecret ? new Uint8Array() : event.content;
     if (configs['event.processing.failure.handling.mode'] === 'fail' && event.isUnauthorized !== true)
       throw new ConnectorFailure(
         `${describeRejection(event, cause)} To set it aside, remove "event.processing.failure.handling.mode".`,
