@@ -67,7 +67,7 @@ export function addCdc(parent: Command): Command {
       "the start of the topic names, which also identifies the source (default: the database's name)",
     )
     .option('--outbox <topics>', 'publish what applications send to these topics with sendToOutbox()')
-    .option('--outbox-table <table>', 'read the outbox from this table, instead of from logical messages')
+    .option('--outbox-table <table>', 'read the outbox from this table, instead of creating one')
     .option('--copy <tables>', 'copy these tables again, deletes included, while their changes continue')
     .option('--no-snapshot', 'do not copy the existing rows')
     .option('-c, --config <name=value...>', 'further configs of the connector postgres-source')

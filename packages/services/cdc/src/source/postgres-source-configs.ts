@@ -68,10 +68,7 @@ export const CONFIG_DEF = {
   'database.user': optional(nonEmptyString('the user')),
   'database.password': optional(secret(nonEmptyString('the password'))),
   'database.sslmode': optional(
-    oneOf(
-      'whether to use and to verify TLS. Default: TLS if the server has it, without verification',
-      SSL_MODES,
-    ),
+    oneOf('whether to use and to verify TLS. Default: verify-full, except on loopback', SSL_MODES),
   ),
   'database.sslrootcert': optional(readablePath(nonEmptyString('the file with the trusted CA certificates'))),
   'database.sslcert': optional(readablePath(nonEmptyString("the file with the client's certificate"))),
@@ -161,12 +158,12 @@ export const CONFIG_DEF = {
     { default: false },
   ),
   'message.prefix.include.list': patterns(
-    "the logical messages to capture. Default: none, or all with Debezium's class name",
+    "the logical messages to capture, which every user of the database can write. With `moldau.outbox`, the outbox accepts them too. Default: none, or all with Debezium's class name",
   ),
   'message.prefix.exclude.list': patterns('the logical messages not to capture'),
   'outbox.topics': patterns('the topics to which applications may publish through the outbox. Default: none'),
   'outbox.table': optional(
-    nonEmptyString('the outbox table, as schema.table. Default: the outbox uses logical messages'),
+    nonEmptyString('the outbox table, as schema.table. Default: the one that the source creates'),
   ),
   'outbox.schema.registry.url': optional(
     secret(
