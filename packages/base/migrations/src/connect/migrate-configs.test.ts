@@ -60,3 +60,18 @@ test('states the former defaults of a PostgreSQL sink only if it has no revision
   assert.match(migrated.get('older')!.changes.join(), /topics.to.tables.mapping.*project file/);
   assert.deepEqual(migrated.get('newer'), { config, changes: [] });
 });
+
+test('lets a sink continue to append rows, and repeats no step of format 0', () => {
+  const sink = { 'connector.class': 'debezium-postgres' };
+  const replica = { ...sink, 'insert.mode': 'upsert' };
+  const migrated = migrateConfigs([
+    { name: 'oldest', config: sink },
+    { name: 'history', config: sink, format: 1 },
+    { name: 'replica', config: replica, format: 1 },
+  ]);
+  for (const name of ['oldest', 'history']) {
+    assert.deepEqual(migrated.get(name)!.config, { ...sink, 'insert.mode': 'insert' });
+    assert.match(migrated.get(name)!.changes.join(), /"insert.mode" is now insert/);
+  }
+  assert.deepEqual(migrated.get('replica'), { config: replica, changes: [] });
+});

@@ -1,15 +1,17 @@
-// Converts the configs of stored connectors from format 0 to format 1.
+// Converts the configs of stored connectors to format 2.
 //
 //     format 0    connector-NAME   { properties, revision? }
 //     format 1    connector-NAME   { properties, revision?, format: 1 }
+//     format 2    the same, but `debezium-postgres` has another default for "insert.mode"
 //
 // In format 0, a collector can have had its own port and limits, and secrets can be in plain text. The worker
 // encrypts those when it stores the result. A PostgreSQL sink without a revision had other defaults.
 //
 // Invariants:
-// - A config that means the same in format 1 stays as it is.
+// - A config that means the same in format 2 stays as it is.
 // - No collector gets the events that were meant for another one.
 import { migratePostgresSinkConfig } from '../cdc/sink-configs/from-0.ts';
+import { stateInsertMode } from '../cdc/sink-configs/from-1.ts';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -17,6 +19,7 @@ interface StoredConnector {
   readonly name: string;
   readonly config: Config;
   readonly revision?: number | undefined;
+  readonly format?: number;
 }
 
 export interface MigratedConfig {
@@ -31,23 +34,25 @@ const MAX_BODY_BYTES = 8 * 1024 * 1024;
 /**
  * Omits a connector with a Java class name, because a worker of Kafka Connect can still need its record.
  *
- * @param connectors all connectors in format 0
+ * @param connectors all connectors in an earlier format
  */
 export function migrateConfigs(connectors: readonly StoredConnector[]): Map<string, MigratedConfig> {
   const own = connectors.filter(({ config }) => !/^[\w.]*Connector$/.test(config['connector.class'] ?? ''));
-  const paths = own.flatMap(({ config }) => (isCollector(config) ? findPath(config) : []));
+  const paths = own.flatMap(({ config, format = 0 }) =>
+    format === 0 && isCollector(config) ? findPath(config) : [],
+  );
   return new Map(
-    own.map(({ name, config, revision }) => {
-      if (!isCollector(config))
-        return [name, revision === undefined ? stateDefaults(config) : { config, changes: [] }];
+    own.map(({ name, config, revision, format = 0 }) => {
+      if (format > 0 || !isCollector(config))
+        return [name, stateDefaults(config, format === 0 && revision === undefined)];
       const isPathTaken = paths.filter((path) => path === findPath(config)).length > 1;
       return [name, migrateCollector(name, config, isPathTaken)];
     }),
   );
 }
 
-function stateDefaults(earlier: Config): MigratedConfig {
-  const config = migratePostgresSinkConfig(earlier);
+function stateDefaults(earlier: Config, hasFirstDefaults: boolean): MigratedConfig {
+  const config = stateInsertMode(hasFirstDefaults ? migratePostgresSinkConfig(earlier) : earlier);
   const changes = Object.entries(config)
     .filter(([name, value]) => earlier[name] !== value)
     .map(([name, value]) => `"${name}" is now ${value}, its former default. Add it to your project file.`);

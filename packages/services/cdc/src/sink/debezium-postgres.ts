@@ -1,7 +1,8 @@
 // The `debezium-postgres` sink: the PostgreSQL sink with the configs, defaults and semantics of the Debezium
 // JDBC sink connector (https://debezium.io/documentation/reference/stable/connectors/jdbc.html).
 //
-// Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
+// Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform. Under its short
+// name, its defaults are those of a replica instead.
 
 import { ChangeEvent, isEnvelope, readUniqueColumns, TYPES_HEADER } from '@moldau/change-events';
 import {
@@ -21,12 +22,13 @@ import {
   type SinkRecord,
 } from '@moldau/connect/toolkit';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { rejectAppendedRows } from './appended-rows.ts';
 import { type Change, type ReplicaEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { COMMON_CONFIG_DEF, timeZoneConfig } from './common-configs.ts';
 import { parseConnectionUrl, urlWarnings, validateUrl } from '../database/connection-url.ts';
 import { resetStoredOffsets } from './offset-row.ts';
-import { PostgresDatabase } from '../database/postgres-database.ts';
+import { PostgresDatabase, rethrowAsConnectorFailure } from '../database/postgres-database.ts';
 import { openPostgresSink } from './postgres-sink.ts';
 import { UnsentColumns } from './replica/unsent-columns.ts';
 
@@ -47,9 +49,13 @@ const CONFIG_DEF = {
     default: 1800,
     max: 2_000_000,
   }),
-  'insert.mode': oneOf('the statement that writes a row', ['insert', 'upsert', 'update'], {
-    default: 'insert',
-  }),
+  'insert.mode': optional(
+    oneOf(
+      'the statement that writes a row. Default: `upsert` if connector.class is debezium-postgres, and ' +
+        '`insert` with the class name of Debezium, with replica.mode=false, or if primary.key.mode is `none` or `kafka`',
+      ['insert', 'upsert', 'update'],
+    ),
+  ),
   'delete.enabled': boolean(
     'whether delete events and null values delete the row; otherwise they are skipped',
     {
@@ -115,6 +121,7 @@ const CONFIG_DEF = {
 type DebeziumConfig = ParsedConfig<typeof CONFIG_DEF>;
 
 const PLACEHOLDER = /\$\{(?:topic|source\.(\w+))\}/g;
+const NAMING_HINT = 'To use the name of the source table, set "collection.name.format" to ${source.table}.';
 
 export const debeziumPostgres = defineSink({
   name: 'debezium-postgres',
@@ -143,7 +150,7 @@ export const debeziumPostgres = defineSink({
     initialBackoff: config['flush.retry.delay.ms'],
   }),
   check(config) {
-    const { 'primary.key.mode': keyMode, 'insert.mode': mode } = config;
+    const { 'primary.key.mode': keyMode, 'insert.mode': mode = 'upsert' } = config;
     const errors = [...validateUrl(config['connection.url'])];
     if (mode !== 'insert' && keyMode === 'none')
       errors.push(`"insert.mode" is ${mode}, which needs a primary key. Set "primary.key.mode".`);
@@ -177,13 +184,16 @@ export const debeziumPostgres = defineSink({
     const rules = changeRules(config);
     const followsSource = config['schema.evolution'] === 'full';
     const evolves = config['schema.evolution'] !== 'none';
-    const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
-    return openPostgresSink(
+    const hint = evolves
+      ? undefined
+      : `Create it, or set "schema.evolution" to ${config['replica.mode'] ? 'full' : 'basic'}.`;
+    const database = await openDatabase(config, allowedPaths);
+    const sink = await openPostgresSink(
       {
         connector: name,
-        database: await openDatabase(config, allowedPaths),
+        database,
         offsetsTable: config['offsets.table'],
-        mode: config['insert.mode'],
+        mode: config['insert.mode'] ?? 'upsert',
         deletes: rules.deletes,
         isReplica: config['replica.mode'],
         altersTypes: evolves,
@@ -205,7 +215,7 @@ export const debeziumPostgres = defineSink({
         },
         zone: config['use.time.zone'] ?? config['database.time_zone'] ?? UTC,
         instants: 'timestamp',
-        creationHint: hint,
+        creationHint: hint && tableFormat(config) === '${topic}' ? `${hint} ${NAMING_HINT}` : hint,
         evolutionHint: hint,
         unsentColumns: followsSource
           ? undefined
@@ -217,14 +227,34 @@ export const debeziumPostgres = defineSink({
       },
       { logger, dryRun, clock, countPartitions, routeTopic },
     );
+    let mayWrite = config['insert.mode'] !== undefined;
+    return {
+      ...sink,
+      async openPartition(...args) {
+        const writer = await sink.openPartition(...args);
+        if (mayWrite) return writer;
+        await database
+          .use((query) => rejectAppendedRows(query, { name: config['offsets.table'], connector: name }))
+          .catch(rethrowAsConnectorFailure);
+        mayWrite = true;
+        return writer;
+      },
+    };
   },
 });
 
-/** With Debezium's defaults, a replica would keep deleted rows, and create `user` beside its table "User". */
+/**
+ * With Debezium's defaults, a replica would keep deleted rows, and create `user` beside its table "User".
+ * "insert.mode" stays undefined where it defaults to upsert, because that default needs a check.
+ */
 function replicaDefaults(raw: RawConfig): Record<string, string> {
   const isSetTo = (name: string, value: string): boolean => String(raw[name]).toLowerCase() === value;
-  if (raw['connector.class'] !== 'debezium-postgres' || !isSetTo('insert.mode', 'upsert')) return {};
-  if (isSetTo('replica.mode', 'false')) return {};
+  const upserts =
+    raw['insert.mode'] === undefined
+      ? !isSetTo('primary.key.mode', 'none') && !isSetTo('primary.key.mode', 'kafka')
+      : isSetTo('insert.mode', 'upsert');
+  if (raw['connector.class'] !== 'debezium-postgres' || !upserts || isSetTo('replica.mode', 'false'))
+    return { 'insert.mode': 'insert' };
   const hasRecordKey = raw['primary.key.mode'] === undefined || isSetTo('primary.key.mode', 'record_key');
   const deletes = String(hasRecordKey && !isSetTo('delete.enabled', 'false'));
   return {

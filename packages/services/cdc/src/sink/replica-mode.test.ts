@@ -50,7 +50,6 @@ function openReplica(table: string, config: RawConfig, partitionCount = 1) {
     'connector.class': 'debezium-postgres',
     'connection.url': testDb.url.replace('postgres@', `${USER}@`),
     'collection.name.format': table,
-    'insert.mode': 'upsert',
     ...config,
   };
   return openSink(replica, undefined, undefined, partitionCount);
@@ -198,6 +197,7 @@ describe('a replica', { skip: testDb.missing }, () => {
       const config = {
         'schema.evolution': 'basic',
         'connector.class': name,
+        'insert.mode': 'upsert',
         'primary.key.mode': 'record_key',
       };
       await apply('kept', [at(1, 'c', { id: 1, n: 1, note: 'a', added: true })], config);

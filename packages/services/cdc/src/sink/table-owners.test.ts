@@ -39,7 +39,7 @@ async function write(id: string, topic: string, config: RawConfig): Promise<void
 describe('the tables of a PostgreSQL sink', { skip: testDb.missing }, () => {
   for (const [topic, config] of Object.entries({
     clicks: { 'connector.class': 'postgres', 'auto.create': 'true' },
-    orders: { 'connector.class': 'debezium-postgres', 'schema.evolution': 'basic' },
+    orders: { 'connector.class': 'debezium-postgres', 'insert.mode': 'insert', 'schema.evolution': 'basic' },
   }))
     void test(`belong to the first cluster of ${config['connector.class']}`, async () => {
       const readOffsets = () => sql('select * from _moldau.moldau_offsets order by 1, 2, 3');

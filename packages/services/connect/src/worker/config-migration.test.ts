@@ -58,7 +58,7 @@ test('runs the connectors of an earlier release, and stores them once, with encr
     }
     const stored = await readConfigs(simulation);
     assert.doesNotMatch(stored.get('connector-shop')!, /hidden/);
-    assert.deepEqual(JSON.parse(stored.get('connector-collect')!), { properties: COLLECTOR, format: 1 });
+    assert.deepEqual(JSON.parse(stored.get('connector-collect')!), { properties: COLLECTOR, format: 2 });
     assert.equal(simulation.logged.filter(({ event }) => event === 'connector.config_changed').length, 1);
   }));
 
@@ -77,6 +77,6 @@ test('does not overwrite the change of a request that is in progress', () =>
 
 test('refuses a connector of a later release', () =>
   SimulatedConnect.run(async (simulation) => {
-    await store(simulation, ['connector-shop', { properties: SINK, format: 2 }]);
-    await assert.rejects(simulation.startWorker(PLUGINS), /shop is stored in format 2.*Nothing was changed/);
+    await store(simulation, ['connector-shop', { properties: SINK, format: 3 }]);
+    await assert.rejects(simulation.startWorker(PLUGINS), /shop is stored in format 3.*Nothing was changed/);
   }));

@@ -41,7 +41,9 @@ export class ConfigMigration {
           `format ${CONFIG_FORMAT}. Nothing was changed. Use the Moldau version that wrote it.`,
       );
     const listEarlier = () =>
-      connectors.all.filter(({ name }) => connectors.findFormat(name) < CONFIG_FORMAT);
+      connectors.all
+        .map((connector) => ({ ...connector, format: connectors.findFormat(connector.name) }))
+        .filter(({ format }) => format < CONFIG_FORMAT);
     if (listEarlier().length === 0) return;
     const { migrateConfigs } = await import('@moldau/migrations/connect/migrate-configs');
     this.#unstored = migrateConfigs(listEarlier());

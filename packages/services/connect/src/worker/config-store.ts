@@ -44,7 +44,7 @@ export interface RestartRequest {
 }
 
 /** A record without a format has format 0, like those of Kafka Connect. */
-export const CONFIG_FORMAT = 1;
+export const CONFIG_FORMAT = 2;
 
 export const configRecord = (name: string, config: ConnectorConfig | null, revision?: number): TopicEntry => [
   `connector-${name}`,

@@ -3,10 +3,11 @@ import { test } from 'node:test';
 import { startTestTarget } from '../../test-support/test-target.ts';
 
 const SINK = { topics: 'shop.orders', 'connection.url': 'postgres://127.0.0.1:1/shop' };
-const REPLICA = { ...SINK, 'connector.class': 'debezium-postgres', 'insert.mode': 'upsert' };
+const REPLICA = { ...SINK, 'connector.class': 'debezium-postgres' };
 
 for (const [sink, key, kept, changed] of [
   [{ ...SINK, 'connector.class': 'postgres' }, 'topics.to.tables.mapping', 'shop.orders:shop.orders', ''],
+  [REPLICA, 'insert.mode', 'insert', 'upsert'],
   [REPLICA, 'quote.identifiers', 'false', 'true'],
   [REPLICA, 'delete.enabled', 'false', 'true'],
   [REPLICA, 'truncate.enabled', 'false', 'true'],

@@ -16,8 +16,11 @@ export function findOmittedConfigs(config: Config, stored: Config): string[] {
       : [`without "${key}", the running sink ${effect}. Set it to ${kept}, or to ${changed} for that change`];
   if (config['connector.class'] === 'postgres' && stored[MAPPING])
     return describe(MAPPING, 'would write to other tables', 'the value in "moldau export"', '""');
-  if (config['connector.class'] !== 'debezium-postgres' || config['insert.mode']?.toLowerCase() !== 'upsert')
-    return [];
+  if (config['connector.class'] !== 'debezium-postgres') return [];
+  const [mode, storedMode] = [config, stored].map((each) => (each['insert.mode'] ?? 'upsert').toLowerCase());
+  if (mode !== 'upsert') return [];
+  if (storedMode !== 'upsert' && !('insert.mode' in config))
+    return describe('insert.mode', 'can delete rows', 'the value in "moldau export"', 'upsert');
   return REPLICA_CONFIGS.filter((key) => stored[key]?.toLowerCase() === 'false').flatMap((key) =>
     describe(
       key,

@@ -45,8 +45,9 @@ export class DeferredOffsets {
     const changes = [...this.#changes.values()];
     if (changes.length === 0) return;
     const rows = changes.map(({ from, to, ...id }) => ({ ...id, ...to, was: from.next, had: from.history }));
+    // The empty name shows that a replica has written the offset, although it had no row to write.
     const { rowCount } = await query(
-      `update ${this.#table} t set next = u.next, history = u.history, replica = coalesce(u.replica, t.replica)
+      `update ${this.#table} t set next = u.next, history = u.history, replica = coalesce(u.replica, t.replica, '')
        from json_to_recordset($1) u(connector text, topic text, "partition" int, next bigint, history text, replica text, was bigint, had text)
        where (t.connector, t.topic, t."partition", t.next) = (u.connector, u.topic, u."partition", u.was)
          and t.history is not distinct from u.had`,
