@@ -201,6 +201,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
     `${topic} 토픽은 디스크가 거의 찰 때까지 ${name} 커넥터를 기다리며, 보존 기간이 지난 레코드를 삭제하지 않습니다.`,
     `커넥터를 고치거나 재개하거나 삭제하세요. 데드 레터가 있으면 처리하세요. 더 이상 없는 커넥터라면 "moldau connect release ${name}" 명령을 실행하세요. 삭제 기한을 정하려면 토픽의 retention.ms를 설정하세요.`,
   ],
+  'backup.dropped': () => [
+    '백업하던 데이터인데 브로커가 --backup 없이 실행 중입니다. 새 레코드는 백업되지 않습니다.',
+    '이전의 --backup을 지정해 브로커를 다시 시작하세요. 백업을 그만두려면 "moldau takeover"를 실행하세요.',
+  ],
   'backup.damaged': (damage, error) => [
     `백업이 손상되었습니다. (${damage})${cause(error) || ' 새 전체 복사가 진행 중입니다.'}`,
     '수명 주기 규칙처럼 저장소를 바꾸는 원인을 찾으세요. 백업은 브로커가 복구합니다.',
