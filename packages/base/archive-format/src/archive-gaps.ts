@@ -15,7 +15,7 @@ export interface ArchiveGap {
 interface PartitionFacts extends Partial<Pick<Position, 'next' | 'gap'>> {
   /** The first offset that the topic still has. Undefined if the topic lacks the partition. */
   readonly logStart: number | undefined;
-  /** The first offset that a sink without a commit must deliver. It counts while the archive has no record. */
+  /** The first offset that a sink without a commit must deliver. It counts until the first record. */
   readonly sinkStart: number | undefined;
 }
 

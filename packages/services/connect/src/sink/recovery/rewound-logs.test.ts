@@ -454,6 +454,11 @@ void test('a replica reports that deleted rows can be missing until a record fol
     await assert.rejects(aborted, /declined/);
     await simulation.sleep(20 * SECOND);
     await running.close();
+    const commits = await simulation.kafka.admin.groups.committed('connect-shop');
+    assert.ok(
+      commits.every(({ offset }) => offset <= 1),
+      'an aborted transaction is no record that follows',
+    );
     running = await run(simulation, replica.sink);
     await simulation.sleep(20 * SECOND);
     assert.equal(isWaiting(), true);
