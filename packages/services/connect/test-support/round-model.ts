@@ -48,7 +48,11 @@ export class ModelSource {
     await this.commit(touched, n, fields);
   }
 
-  async commit(partitions: readonly TopicPartition[], value: number, fields: Partial<SourceCommit>): Promise<void> {
+  async commit(
+    partitions: readonly TopicPartition[],
+    value: number,
+    fields: Partial<SourceCommit>,
+  ): Promise<void> {
     const ownerEpoch = await rejectDrill(this.#kafka, {});
     await this.#producer.transaction(async (tx) => {
       for (const { topic, partition } of partitions) {
@@ -128,7 +132,9 @@ export class ModelDestination {
       },
       transaction: {
         createReader: () => (connector, _, offset) =>
-          connector === 'model' ? { id: connector, connector, commit: offset as SourceCommit | undefined } : undefined,
+          connector === 'model'
+            ? { id: connector, connector, commit: offset as SourceCommit | undefined }
+            : undefined,
         isBroken: () => round.state === 'broken',
         rollback: async () => end('rolled-back'),
         commit: async () => {

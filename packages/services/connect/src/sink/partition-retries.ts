@@ -47,6 +47,7 @@ interface Retry {
   skipped?: ReadonlySet<number>;
   error?: string | undefined;
   setAside?: SetAsideTable | undefined;
+  backoff?: AbortController;
 }
 
 /** The partition's writer could not be opened for a check, before it had any record. */
@@ -112,6 +113,11 @@ export class PartitionRetries {
     return this.#retries.get(partitionKey(partition))?.skipped;
   }
 
+  /** @param key the `partitionKey` of a partition that is set aside */
+  endBackoff(key: string): void {
+    this.#retries.get(key)?.backoff?.abort();
+  }
+
   onChecked(partition: TopicPartition): void {
     this.onProgress({ partition, durable: 0 });
   }
@@ -156,7 +162,8 @@ export class PartitionRetries {
       logger.warn({ event: 'sink.table_set_aside', table: name, reason }, 'a table cannot continue');
     retry.error = undefined;
     retry.setAside = { name, reason };
-    await sleep(retryOptions.clock, delayMs, signal);
+    retry.backoff = new AbortController();
+    await sleep(retryOptions.clock, delayMs, signal, retry.backoff.signal);
   }
 
   async #rewind(pipeline: PartitionPipeline, error: RewindError): Promise<void> {

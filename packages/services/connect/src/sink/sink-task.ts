@@ -1,6 +1,6 @@
 // One member of a sink's consumer group. It hands each batch to a pipeline, and commits offsets.
-// Whatever follows a restore, a takeover or a lost destination is in recovery/. For a replica, rounds/ decides
-// when a batch is delivered.
+// Whatever follows a restore, a takeover or a lost destination is in recovery/. For a replica, rounds/
+// decides when a batch is delivered.
 //
 //     fetch ──> pause partition ──> PartitionPipeline ──> resume partition
 //                                          │ durable offset
@@ -209,6 +209,7 @@ export class SinkTask {
       onCommitted: (partitions) => {
         for (const partition of partitions) this.#tick(this.#pipelines.get(partitionKey(partition)));
       },
+      retryNow: (key) => this.#retries.endBackoff(key),
       checks: this.#recovery,
       retryOptions: this.#retryOptions('round'),
       signal,

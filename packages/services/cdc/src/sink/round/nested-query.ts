@@ -1,6 +1,6 @@
 // Runs code that has its own transactions within a longer one, as if it had the connection to itself.
 //
-//     begin ─> (nothing)    commit ─> move the savepoint here    rollback, or an error ─> back to the savepoint
+//     begin ─> nothing    commit ─> move the savepoint here    rollback or an error ─> back to it
 //
 // Invariants:
 // - Between two steps, the savepoint is the last thing in the transaction, which is usable.

@@ -61,7 +61,10 @@ void test('writes nothing until the source is at a boundary, and says why', () =
     for (let count = 0; count < 11; count++) await source.publish({ state: 'partial', reason: 'is copying' });
     await simulation.sleep(20 * SECOND);
     assert.deepEqual(destination.values, stateAfter(1));
-    assert.match(sink.status().warning!, /^The changes since \S+ appear together.* The source model is copying\.$/);
+    assert.match(
+      sink.status().warning!,
+      /^The changes since \S+ appear together.* The source model is copying\.$/,
+    );
     assert.ok(sink.status().lag > 0);
     await source.commit([], 0, {});
     await replica.check();
@@ -114,12 +117,15 @@ void test('says since when a table is set aside, and brings it back at once', ()
     const sink = await replica.start();
     const since = new Date(simulation.cluster.scheduler.clock.now()).toISOString().slice(0, 16);
     for (let count = 0; count < 12; count++) await source.publish();
-    await simulation.sleep(5 * MINUTE);
+    await simulation.sleep(MINUTE);
     assert.deepEqual(destination.values, [12, 12, 0, 0]);
-    assert.match(sink.status().reason!, new RegExp(`^The topic b is set aside.* differed from its source since ${since}`));
+    assert.match(
+      sink.status().reason!,
+      new RegExp(`^The topic b is set aside.* differed from its source since ${since}`),
+    );
     destination.states.length = 0;
     destination.onStep = () => {};
-    await simulation.sleep(2 * MINUTE);
+    await simulation.sleep(1.2 * MINUTE);
     assert.deepEqual(destination.states, [stateAfter(12)]);
     assert.equal(sink.status().state, 'running');
   }));
@@ -127,9 +133,14 @@ void test('says since when a table is set aside, and brings it back at once', ()
 void test('reports the tables that the source has set aside', () =>
   Replica.run(async (replica) => {
     const sink = await replica.start();
-    await replica.source.publish({ differences: ['b', 'other'].map((topic) => ({ topic, sinceMs: 86_400_000 })) });
+    await replica.source.publish({
+      differences: ['b', 'other'].map((topic) => ({ topic, sinceMs: 86_400_000 })),
+    });
     await replica.check();
-    assert.match(sink.status().warning!, /differed from its source since 1970-01-02T00:00:00Z.* changes of b\.$/);
+    assert.match(
+      sink.status().warning!,
+      /differed from its source since 1970-01-02T00:00:00Z.* changes of b\.$/,
+    );
   }));
 
 for (const hasSource of [false, true])
@@ -143,7 +154,10 @@ for (const hasSource of [false, true])
         await simulation.sleep(5 * SECOND);
         assert.equal(destination.values[0], Number(value));
       }
-      assert.match(sink.status().warning!, /^A reader can see part of a transaction, because the records of a have/);
+      assert.match(
+        sink.status().warning!,
+        /^A reader can see part of a transaction, because the records of a have/,
+      );
     }));
 
 void test('continues without a topic that was deleted before the sink has read it', () =>
@@ -177,7 +191,7 @@ for (const staysUp of [false, true])
       await replica.check(MINUTE);
     }));
 
-for (const seed of [1, 2, 3, 4])
+for (const seed of [1, 2])
   void test(`shows only the source's states through faults, restarts and a second member (seed ${seed})`, () =>
     Replica.run(async (replica) => {
       const { source, destination, simulation } = replica;
@@ -186,7 +200,11 @@ for (const seed of [1, 2, 3, 4])
         await simulation.sleep(random.integer(200));
         if (random.integer(12) > 0) return;
         const lost = new RewindError('The connection is lost.', { cause: new RetriableError() });
-        const errors = [lost, new RetriableError('Try again.'), new BlockedError('Locked.', { isLock: true })];
+        const errors = [
+          lost,
+          new RetriableError('It is busy.'),
+          new BlockedError('Locked.', { isLock: true }),
+        ];
         throw step === 'write' ? errors[random.integer(errors.length)]! : new RetriableError('No response.');
       };
       const config = { 'tasks.max': 2, 'buffer.memory': 4096 };

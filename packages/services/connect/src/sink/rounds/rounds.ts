@@ -29,6 +29,8 @@ export interface RoundsOptions {
   /** Writes a batch and releases nothing. It never rejects, and resolves to false after a failure. */
   readonly deliver: (batch: Batch) => Promise<boolean>;
   readonly onCommitted: (partitions: readonly TopicPartition[]) => void;
+  /** Ends the backoff of a partition that is set aside. */
+  readonly retryNow: (key: string) => void;
   /** The checks of idle partitions, which can rewind one or delete its rows. */
   readonly checks: { readonly isChecking: boolean; check(partitions: readonly TopicPartition[]): void };
   readonly retryOptions: RetryOptions;
@@ -63,7 +65,10 @@ export class Rounds {
   readonly #work = new Map<string, Promise<unknown>>();
   /** Their positions say nothing until they are rewound, which invalidates the handle. */
   readonly #failed = new Map<string, OwnedPartition>();
-  readonly #setAside = new Set<string>();
+  /** The topic of each partition that is set aside, and of each that is trying to return in this round. */
+  readonly #setAside = new Map<string, string>();
+  readonly #returning = new Map<string, string>();
+  /** The topic of each partition whose latest records no known source has written. */
   readonly #foreign = new Map<string, string>();
   /** The current commit or abort. It never rejects. */
   #ending: Promise<void> = Promise.resolve();
@@ -107,7 +112,7 @@ export class Rounds {
 
   onAssigned(): void {
     this.#assignment.abort();
-    for (const state of [this.#setAside, this.#failed]) state.clear();
+    for (const state of [this.#setAside, this.#returning, this.#failed]) state.clear();
     if (this.#options.consumer.assignment.length > 0) this.#assignment = new AbortController();
     this.#onBoundaries(this.#options.boundaries.restart());
   }
@@ -121,6 +126,7 @@ export class Rounds {
   /** Like `halt`, and rolls the transaction back. */
   async release(): Promise<void> {
     this.#assignment.abort();
+    this.#forgetFailures();
     this.#abort();
     await this.#ending;
   }
@@ -166,7 +172,9 @@ export class Rounds {
       this.#abort(error);
       return this.#participants.get(key)?.offset !== undefined;
     }
-    if (setsAside) this.#setAside.add(key);
+    if (!setsAside) return false;
+    this.#setAside.set(key, partition.topic);
+    this.#returning.delete(key);
     return false;
   }
 
@@ -210,6 +218,7 @@ export class Rounds {
       if (!this.#work.has(key)) this.#deliver(key);
     }
     if (this.#work.size > 0 || this.#remaining.size > 0 || checks.isChecking) return;
+    this.#recallSiblings();
     // A partition can have been rewound since it has arrived.
     for (const key of this.#targets) if (!this.#hasArrived(key)) this.#remaining.add(key);
     if (this.#remaining.size === 0) this.#commit();
@@ -242,7 +251,7 @@ export class Rounds {
     participant.offset = Math.min(participant.offset ?? Infinity, waiting.offset);
     this.#participants.set(key, participant);
     // A table that was set aside returns with all that it lacks.
-    this.#setAside.delete(key);
+    if (this.#setAside.delete(key)) this.#returning.set(key, waiting.partition.topic);
     this.#targets.add(key);
     this.#remaining.add(key);
     const work = deliver(batch).then((isWritten) => {
@@ -252,6 +261,24 @@ export class Rounds {
       this.#step(key);
     });
     this.#work.set(key, work.catch(this.#options.onFailure));
+  }
+
+  /** The partitions of a table return together, although each has its own backoff. */
+  #recallSiblings(): void {
+    if (this.#returning.size === 0) return;
+    const topics = new Set(this.#returning.values());
+    this.#returning.clear();
+    for (const [key, topic] of this.#setAside) {
+      if (!topics.has(topic)) continue;
+      this.#setAside.delete(key);
+      this.#targets.add(key);
+      this.#options.retryNow(key);
+    }
+  }
+
+  #forgetFailures(): void {
+    this.#failures?.reportProgress();
+    this.#failures = undefined;
   }
 
   #hasArrived(key: string): boolean {
@@ -289,8 +316,7 @@ export class Rounds {
       }
       this.#participants.clear();
       this.#targets.clear();
-      this.#failures?.reportProgress();
-      this.#failures = undefined;
+      this.#forgetFailures();
       this.#state = 'idle';
       onCommitted(partitions);
     };
@@ -319,7 +345,7 @@ export class Rounds {
     try {
       await Promise.all(this.#work.values());
       if (participants.length > 0) await transaction.rollback();
-      if (failure !== undefined && !signal.aborted) {
+      if (failure !== undefined && !signal.aborted && !this.#assignment.signal.aborted) {
         this.#failures ??= createRetryLoop(retryOptions, signal, () => true);
         await sleep(
           retryOptions.clock,

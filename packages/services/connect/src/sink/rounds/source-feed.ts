@@ -1,5 +1,5 @@
-// Follows the offsets topic for a replica's sink. A source commits its offsets there with its records, so they
-// say where its transactions end. This also finds the partitions that no such source writes.
+// Follows the offsets topic for a replica's sink. A source commits its offsets there with its records, so
+// they say where its transactions end. This also finds the partitions that no such source writes.
 //
 // Invariant: a record counts as foreign only after the offsets topic has been read beyond its commit.
 
