@@ -85,6 +85,30 @@ test('keeps only the undelivered records of a stopped sink beyond the default re
     assert.deepEqual(await shop.problems(), []);
   }));
 
+for (const [name, configs] of [
+  ['default', {}],
+  ['chosen', { 'retention.ms': String(DAY) }],
+] as const)
+  for (const values of [[], [1]])
+    test(`the ${name} retention takes an aborted transaction after ${values.length} records for delivered`, () =>
+      run(async (simulation, shop) => {
+        const { changes } = await shop.startWorker();
+        for (const value of values) await simulation.produce('orders', value);
+        await simulation.sleep(10 * SECOND);
+        const aborted = simulation.kafka.producer({ transactionalId: 'shop' }).transaction(async (open) => {
+          await open.send('orders', { value: '2' });
+          throw new Error('declined');
+        });
+        await assert.rejects(aborted, /declined/);
+        await simulation.sleep(10 * SECOND);
+        await changes.setTargetState('hook', 'STOPPED');
+        await simulation.sleep(5 * SECOND);
+        assert.equal(await shop.startAfter(8), values.length + 2);
+        await changes.setTargetState('hook', 'STARTED');
+        await simulation.sleep(30 * SECOND);
+        assert.deepEqual([shop.received, await shop.problems()], [values, []]);
+      }, configs));
+
 test('waits for a sink that has delivered nothing while its worker is down, until it is deleted', () =>
   run(async (simulation, shop) => {
     shop.isAway = true;

@@ -150,6 +150,7 @@ export class PartitionPipeline {
       // The consumer validates only what it has read, and the destination can be ahead of that.
       if (validations !== this.#validations && this.#readOffset < history.checked.position.offset)
         throw new RewindError('The log can have changed since the destination was checked.');
+      if (records.length === 0 && history.awaitsRecord) return undefined;
       const batch = { records, end, writerPosition: writer.position, durable: this.durable };
       const admitted = await this.#retry(() => history.admit(batch, this.#signal));
       const converted = await this.#retry(() => convertRecords(admitted, conversion, toRaw));

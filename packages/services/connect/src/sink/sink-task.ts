@@ -274,7 +274,7 @@ export class SinkTask {
   get lag(): number {
     return this.#consumer.lag.reduce((sum, { topic, partition, endOffset, lag }) => {
       const pipeline = this.#pipelines.get(partitionKey({ topic, partition }));
-      // A pipeline does not receive a fetch that has only transaction markers and aborted records.
+      // A pipeline does not always advance over transaction markers and aborted records.
       const waiting = this.#rounds?.findWaiting({ topic, partition });
       if (pipeline?.isIdle === true) return sum + (waiting === undefined ? lag : endOffset - waiting);
       return sum + Math.max(0, endOffset - (pipeline?.durable ?? endOffset));
@@ -290,6 +290,9 @@ export class SinkTask {
     const { source } = this.#consumer;
     source.stopLoggingStalls();
     source.watchNewTopics();
+    // Otherwise an aborted transaction at the end would hold up retention, or count as a gap. A round would
+    // take it for foreign records.
+    source.pollsEmpty = this.#rounds === undefined;
     const unsubscribe = source.onRevoke((partitions, deadline) =>
       this.#flushAndRelease(partitions, deadline),
     );
@@ -398,7 +401,7 @@ export class SinkTask {
     this.#retries.onFailure(pipeline, error, timestamp).catch((fatal: unknown) => this.#fail(fatal));
   }
 
-  #getOrCreatePipeline({ partition, records, nextOffset }: FetchedBatch): PartitionPipeline {
+  #getOrCreatePipeline({ partition, records }: FetchedBatch): PartitionPipeline {
     const name = partitionKey(partition);
     const existing = this.#pipelines.get(name);
     if (existing?.partition === partition) return existing;
@@ -406,7 +409,7 @@ export class SinkTask {
     void existing?.discard();
     this.#errors.delete(name);
     const { topic, partition: number } = partition;
-    const startOffset = records[0]?.offset ?? nextOffset;
+    const startOffset = records[0]?.offset ?? partition.startOffset!;
     const pipeline = new PartitionPipeline({
       partition,
       startOffset,

@@ -279,6 +279,28 @@ void test('takes no marker or aborted record for a gap', async (t) => {
   }
 });
 
+for (const count of [0, 2])
+  void test(`takes an aborted transaction after ${count} records for archived`, async (t) => {
+    const f = await setUp(t);
+    if (count > 0) await f.send(0, count);
+    {
+      await using sink = await f.startSink();
+      await waitUntil(() => sink.status.connectors[0]!.records === count);
+      const aborted = f.kafka.producer({ transactionalId: 'shop' }).transaction(async (transaction) => {
+        await transaction.send('clicks', click(99));
+        throw new Error('declined');
+      });
+      await assert.rejects(aborted, /declined/);
+      // The two offsets are a lag until the archive has stored its position.
+      await waitUntil(() => sink.status.connectors[0]!.lag === count + 2);
+    }
+    await f.expire(count + 2);
+    await f.expect(range(0, count));
+    await f.send(count, count + 1);
+    await f.archive(1);
+    await f.expect(range(0, count + 1));
+  });
+
 void test('names a damaged or missing file, unless the period excludes it', async (t) => {
   const f = await setUp(t);
   await f.producer.sendMany(
