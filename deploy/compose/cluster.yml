@@ -13,8 +13,8 @@
 # MOLDAU_PROCESSES (see docs/operations/cluster.md).
 name: moldau-cluster
 
-x-broker-environment:
-  &broker-environment # This PostgreSQL has no TLS, and only the containers of this file can reach it.
+# This PostgreSQL has no TLS, and only the containers of this file can reach it.
+x-broker-environment: &broker-environment
   MOLDAU_CLUSTER: postgres://moldau@postgres:5432/moldau?sslmode=disable
   PGPASSWORD: ${POSTGRES_PASSWORD:-moldau-secret}
   KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
