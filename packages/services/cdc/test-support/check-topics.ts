@@ -25,7 +25,7 @@ const PLACEHOLDER = '__debezium_unavailable_value';
 
 type Row = Readonly<Record<string, unknown>>;
 
-interface ChangeEvent extends CommittedRecord {
+export interface ChangeEvent extends CommittedRecord {
   readonly op: 'c' | 'u' | 'd' | 'r' | 't';
   readonly before: Row | null;
   readonly after: Row | null;
@@ -90,12 +90,26 @@ export function readEvents(kafka: KafkaModel, { name }: ModelTable): ChangeEvent
 }
 
 function checkRows(model: PostgresModel, table: ModelTable, events: readonly ChangeEvent[]): void {
-  const actual = table.kind === 'keyed' ? applyByKey(events) : applyWithoutKey(events);
-  const { columns } = table.shapes.at(-1)!;
-  const expected = model
-    .read(table)
-    .map((row) => Object.fromEntries(columns.map(({ name }, index) => [name, row[index]])));
-  assert.equal(formatRows(actual), formatRows(expected), `the topic differs from the table ${table.name}`);
+  const expected = formatTable(model, table, model.takeSnapshot());
+  assert.equal(formatEvents(table, events), expected, `the topic differs from the table ${table.name}`);
+}
+
+/** Returns the rows of a consumer that has applied the events. */
+export function formatEvents({ kind }: ModelTable, events: readonly ChangeEvent[]): string {
+  return formatRows(kind === 'keyed' ? applyByKey(events) : applyWithoutKey(events));
+}
+
+/** Returns the rows that a snapshot sees, in the format of `formatEvents`. */
+export function formatTable(
+  model: PostgresModel,
+  table: ModelTable,
+  snapshot: { includes(xid: number): boolean },
+): string {
+  const { columns = [] } = table.shapes.findLast(({ writer }) => snapshot.includes(writer.xid)) ?? {};
+  const rows = model.read(table, snapshot);
+  return formatRows(
+    rows.map((row) => Object.fromEntries(columns.map(({ name }, index) => [name, row[index]]))),
+  );
 }
 
 function checkTruncations(model: PostgresModel, table: ModelTable, events: readonly ChangeEvent[]): void {

@@ -12,6 +12,7 @@ import type {
   SourceTopics,
   SourceTransaction,
   SourceTransactions,
+  WrittenRecord,
 } from '@moldau/connect/toolkit';
 import type { SourceProcess } from './model-database.ts';
 
@@ -40,6 +41,10 @@ export interface KafkaModelOptions {
 
 export class KafkaModel {
   sendsSingly = false;
+  /** Called after each commit, with its offsets. */
+  onCommit: (offsets: readonly (readonly [SourcePartition, SourceOffset | undefined])[]) => void = () => {};
+  /** Throws to reject a record, as a converter does. */
+  checkRecord: (record: SourceRecord) => void = () => {};
   readonly #options: KafkaModelOptions;
   readonly #topics = new Map<string, CommittedRecord[]>();
   readonly #offsets = new Map<string, SourceOffset | null>();
@@ -87,23 +92,42 @@ export class KafkaModel {
     const startedAtMs = clock.monotonic();
     const sent: SentRecord[] = [];
     this.#uncommitted = sent;
-    const offsets = new Map<string, string>();
+    const offsets = new Map<string, readonly [SourcePartition, string]>();
     const result = await body({
       send: async (records) => {
+        for (const record of records) this.checkRecord(record);
         if (records.length > 0)
           await step('send', () => sent.push(...records.map((record) => this.#convert(record, transaction))));
       },
-      // The model loses no committed record, so the source has none to check.
-      flush: () => Promise.resolve([]),
-      setOffset: (partition, offset) => offsets.set(Object.values(partition).join(), JSON.stringify(offset)),
+      flush: () => Promise.resolve(this.#listLastRecords(sent)),
+      setOffset: (partition, offset) =>
+        offsets.set(Object.values(partition).join(), [partition, JSON.stringify(offset)]),
     });
     const openMs = clock.monotonic() - startedAtMs;
     await step('commit', () => {
       assert.equal(transaction, this.#transactions, 'two Kafka transactions overlap');
       for (const record of sent.splice(0)) this.#openTopic(record.topic).push({ ...record, openMs });
-      for (const [key, text] of offsets) this.#offsets.set(key, JSON.parse(text) as SourceOffset | null);
+      for (const [key, [, text]] of offsets) this.#offsets.set(key, JSON.parse(text) as SourceOffset | null);
+      this.onCommit(Array.from(offsets.values(), ([partition]) => [partition, this.get(partition)]));
     });
     return result;
+  }
+
+  #listLastRecords(sent: readonly SentRecord[]): WrittenRecord[] {
+    return Array.from(
+      Map.groupBy(sent, ({ topic, partition }) => `${topic}:${partition}`).values(),
+      (records) => {
+        const { topic, partition } = records[0]!;
+        const earlier = this.read(topic).filter((record) => record.partition === partition).length;
+        return {
+          topic,
+          partition,
+          offset: earlier + records.length - 1,
+          leaderEpoch: 0,
+          producerId: PRODUCER_ID,
+        };
+      },
+    );
   }
 
   #openTopic(topic: string): CommittedRecord[] {
@@ -159,7 +183,8 @@ export class KafkaModel {
           while (keys.length > 0) yield await step('read keys', () => keys.splice(0, KEYS_PER_FETCH));
         }
       },
-      checkRecords: () => Promise.resolve([]),
+      // The model loses no committed record.
+      checkRecords: (records) => Promise.resolve(records.map(() => ({ state: 'present', leaderEpoch: 0 }))),
       findCommitted: () => assert.fail('the model never fails over'),
     };
   }

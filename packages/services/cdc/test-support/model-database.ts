@@ -25,7 +25,13 @@ import type { SourceIdentity } from '../src/source/server/slot-claims.ts';
 import type { WalEntry } from '../src/source/server/slot-copy.ts';
 import type { DefinedTable } from '../src/source/server/table-definitions.ts';
 import { Visibility } from '../src/source/server/visibility.ts';
-import { type Commit, INTEGER_OID, type ModelRow, type PostgresModel } from './postgres-model.ts';
+import {
+  type Commit,
+  INTEGER_OID,
+  type ModelRow,
+  type ModelTable,
+  type PostgresModel,
+} from './postgres-model.ts';
 
 export const SERVER: ServerState = {
   version: 18,
@@ -86,8 +92,11 @@ export class ModelDatabase implements Database {
         ),
       readVersion: () =>
         this.#step('read the version', () => ({
-          text: model.tables.map(({ shapes }) => shapes.length).join(),
-          tables: model.tables.length,
+          text: model.tables
+            .map((table) => [findVisibleShape(table).writer.xid, table.entry, table.isPublished])
+            .join(),
+          tables: model.tables.length + model.otherTables,
+          visibility: model.takeSnapshot(),
         })),
       hasWaitingVerifier: () => this.#step('look for a verifier', () => model.hasWaitingVerifier),
       inspectPublication: () => this.#step('inspect the publication', () => describePublication(model)),
@@ -175,7 +184,13 @@ export class ModelDatabase implements Database {
       readRow: (table, key, names) =>
         this.#step('read a row', () => {
           const row = read(table).find(([id]) => id === key[0]);
-          return row && names.map((name) => row[table.columns.findIndex((each) => each.name === name)]!);
+          if (row === undefined) return undefined;
+          const { writer } = model.getTable(table.oid).versions.find((version) => version.row === row)!;
+          return names.map((name) =>
+            name === 'xmin'
+              ? String(writer.xid)
+              : row[table.columns.findIndex((each) => each.name === name)]!,
+          );
         }),
       openPartition: () => assert.fail('the model has no partitions'),
       close: () => {},
@@ -305,6 +320,13 @@ class ModelStream implements ChangeStream {
       );
   }
 
+  lookAhead(): Promise<readonly Message[]> {
+    return this.#process.step('look ahead', () => {
+      this.#decode();
+      return [...this.#received, ...this.#sent];
+    });
+  }
+
   wake(): void {
     this.isIdle = false;
     this.#wake?.();
@@ -355,7 +377,12 @@ export function toTable(relation: Relation): Table {
   return { ...relation, columns, key: relation.hasFullIdentity ? [] : [0], current: undefined };
 }
 
-function describePublication({ tables, hasPublication }: PostgresModel): PublicationState {
+function findVisibleShape({ shapes }: ModelTable): ModelTable['shapes'][number] {
+  return shapes.findLast(({ writer }) => writer.state === 'visible')!;
+}
+
+function describePublication({ tables: all, hasPublication }: PostgresModel): PublicationState {
+  const tables = all.filter(({ selection }) => selection !== 'excluded');
   return {
     exists: hasPublication,
     hasAllTables: false,
@@ -373,7 +400,7 @@ function describePublication({ tables, hasPublication }: PostgresModel): Publica
     warnings: [],
     tableWarnings: [],
     unmatched: [],
-    newestOid: tables.at(-1)?.oid ?? 0,
+    newestOid: all.at(-1)?.oid ?? 0,
   };
 }
 
@@ -392,7 +419,7 @@ function describeSlot({ slot, sender }: PostgresModel): SlotState | undefined {
 
 function define(model: PostgresModel, table: CapturedTable): DefinedTable {
   const { oid, key } = table;
-  const { file, columns } = model.getTable(oid).shapes.at(-1)!;
+  const { file, columns } = findVisibleShape(model.getTable(oid));
   const definition = {
     oid,
     file,

@@ -44,6 +44,8 @@ export interface ModelTable {
     readonly row?: ModelRow | undefined;
   }[];
   isPublished: boolean;
+  /** A table is `excluded` while the source may not capture it, and `added` afterwards. */
+  selection?: 'excluded' | 'added';
   /** Changes when the table is removed from the publication. */
   entry: number;
 }
@@ -70,6 +72,8 @@ export class PostgresModel {
   endLsn = 1000;
   hasPublication = false;
   hasWaitingVerifier = false;
+  /** The number of further tables, which only make the catalog larger. */
+  otherTables = 0;
   /** `max_slot_wal_keep_size`. The model only reports it. */
   maxRetainedBytes: number | null = 2 ** 30;
   /** The highest owner epoch that has claimed the slot. */
@@ -146,7 +150,7 @@ export class PostgresModel {
   }
 
   /** Returns the rows in the order of their ids. */
-  read(table: ModelTable, snapshot = this.takeSnapshot()): ModelRow[] {
+  read(table: ModelTable, snapshot: Pick<Visibility, 'includes'> = this.takeSnapshot()): ModelRow[] {
     const rows = new Map<string, ModelRow | undefined>();
     for (const { writer, id, row } of table.versions)
       if (writer.state !== 'aborted' && snapshot.includes(writer.xid)) rows.set(id, row);
@@ -209,9 +213,13 @@ export class PostgresModel {
     writer.changes.push({ change, relations, isStreamed: relations.length > 0 });
   }
 
-  /** A second rename of a column undoes the first. */
-  migrate(table: ModelTable, migration: Migration): void {
-    this.alter([table], (writer) => {
+  /**
+   * A second rename of a column undoes the first.
+   *
+   * @param transaction one that has the table's exclusive lock. Default: a new one, which commits.
+   */
+  migrate(table: ModelTable, migration: Migration, transaction?: Transaction): void {
+    const apply = (writer: Transaction): void => {
       const shape = table.shapes.at(-1)!;
       const index = migration === 'rewrite-keys' || migration === 'rename-key' ? 0 : 2;
       const column = { ...shape.columns[index]!, xid: String(writer.xid) };
@@ -229,7 +237,9 @@ export class PostgresModel {
         table.versions.push({ writer, id: row[0], row });
       }
       addShape(table, { writer, file: this.#nextOid++, columns: shape.columns.with(index, column) });
-    });
+    };
+    if (transaction === undefined) this.alter([table], apply);
+    else apply(transaction);
   }
 
   /** Runs a transaction that has the exclusive locks of these tables. */

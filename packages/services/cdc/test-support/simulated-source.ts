@@ -1,7 +1,9 @@
 // Runs the real PostgreSQL source between a PostgresModel and a KafkaModel, in simulated time. The writers
 // run between its steps, and each step can end with a fault.
 //
-// Invariant: the slot is never confirmed beyond the committed offset. Each step asserts that.
+// Invariants, which it asserts:
+// - The slot is never confirmed beyond the committed offset.
+// - Each boundary is a state of the database (see boundary-oracle.ts), and one follows when the work is done.
 
 import assert from 'node:assert/strict';
 import { createLogger } from '@moldau/client/logger';
@@ -12,6 +14,8 @@ import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { SourceConfigs } from '../src/source/postgres-source-configs.ts';
 import { openCapture, postgresSource } from '../src/source/postgres-source.ts';
 import { StoredStates } from '../src/source/stored-states.ts';
+import { MAINTENANCE_INTERVAL_MS } from '../src/source/stream-loop.ts';
+import { BoundaryOracle } from './boundary-oracle.ts';
 import { KafkaModel, type KafkaModelOptions } from './kafka-model.ts';
 import { ModelDatabase, type SourceProcess } from './model-database.ts';
 import { PostgresModel } from './postgres-model.ts';
@@ -20,6 +24,8 @@ import { Writers } from './writers.ts';
 /** The writers also run at this interval, because a source that waits has no steps. */
 const TICK_MS = 400;
 const LIMIT_MS = 3_600_000;
+/** An idle source commits a boundary within the pause of its checks and this many requests. */
+const BOUNDARY_STEPS = 12;
 
 /** A `crash` ends the process, an `error` fails one request, and a `stop` restarts the source gracefully. */
 export type Fault = 'crash' | 'error' | 'stop';
@@ -35,6 +41,7 @@ export class SimulatedSource {
   readonly model = new PostgresModel();
   readonly kafka: KafkaModel;
   readonly writers: Writers;
+  readonly boundaries: BoundaryOracle;
   /** The config of the next start. */
   config: SourceConfigs;
   /** Called after the effect of each step, before the source gets the response. */
@@ -51,6 +58,14 @@ export class SimulatedSource {
     this.#scheduler = SimulatedScheduler.fromSeed(options.seed);
     this.config = options.config;
     this.kafka = new KafkaModel(options);
+    this.boundaries = new BoundaryOracle(this.model, this.kafka);
+    this.kafka.onCommit = (offsets) => {
+      try {
+        this.note(this.boundaries.onCommit(offsets));
+      } catch (error) {
+        this.#failed.reject(error);
+      }
+    };
     this.#states = new StoredStates(this.kafka, 'shop');
     this.writers = new Writers(this.model, this.#scheduler.random.fork(), (text) => this.note(text));
   }
@@ -125,6 +140,14 @@ export class SimulatedSource {
   async settle(): Promise<void> {
     do await this.runFor(TICK_MS);
     while (!this.writers.isDone || this.model.sender?.isIdle !== true || this.#hasStoredWork());
+    const pauseMs = this.model.otherTables > 0 ? MAINTENANCE_INTERVAL_MS : 1000;
+    const limitMs = pauseMs + BOUNDARY_STEPS * this.#options.maxLatencyMs;
+    for (let waitedMs = 0; !this.boundaries.isAtBoundary; waitedMs += TICK_MS) {
+      const running = this.#running;
+      await this.runFor(TICK_MS);
+      if (running !== this.#running || this.#hasStoredWork()) return await this.settle();
+      assert(waitedMs <= limitMs, 'an idle source commits no boundary');
+    }
   }
 
   /** Returns the error or the warning of the source's status. */
@@ -133,6 +156,10 @@ export class SimulatedSource {
     // The source cannot tell an interrupted first start from a restore of the brokers, so it warns.
     const mayWarn = this.#hasFoundSlotWithoutOffset && this.config['outbox.topics'] !== undefined;
     return task.lastError ?? (mayWarn ? undefined : task.warning);
+  }
+
+  async findWarning(): Promise<string | undefined> {
+    return (await this.#running!.task).warning;
   }
 
   note(text: string): void {

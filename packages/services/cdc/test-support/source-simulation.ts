@@ -13,6 +13,7 @@ const OPERATIONS = [
   'truncate',
   'unpublish',
   'create-table',
+  'add-table',
   'create-outbox',
   'request-copy',
   'invalidate-slot',
@@ -23,6 +24,8 @@ const OPERATIONS = [
 const ROUNDS = 12;
 /** Enough for two of the source's comparisons of the tables. */
 const QUIET_MS = 25_000;
+/** Under constant writes, a boundary follows within this many commits. */
+const MAX_COMMITS_PER_BOUNDARY = 50;
 
 type Operation = (typeof OPERATIONS)[number];
 
@@ -48,6 +51,12 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
   writers.sendsMessages = hasOutbox;
   writers.fill(model.createTable('orders', 'keyed'), random.integer(8));
   if (swarm.enables('keyless')) writers.fill(model.createTable('log', 'keyless'), random.integer(8));
+  if (swarm.enables('excluded-table')) {
+    const old = model.createTable('old', 'keyed');
+    old.selection = 'excluded';
+    writers.fill(old, random.integer(8));
+  }
+  model.otherTables = swarm.limit('other-tables', 0, 400, 4000);
   await source.run(async () => {
     source.start();
     for (let round = 0; round < ROUNDS; round++) {
@@ -61,16 +70,35 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
       const isApplied = (): boolean => steps <= 0;
       for (let waitMs = 5; !isApplied(); waitMs = Math.min(2 * waitMs, 2000)) await source.runFor(waitMs);
     }
+    addTables(source);
     for (let pass = 0; pass < 2; pass++) {
       await source.runFor(QUIET_MS);
       await source.settle();
+      if (pass === 0 && swarm.enables('constant-writes')) await writeConstantly(source);
     }
   });
   for (const table of model.tables)
     for (const { op, key, after, transaction } of readEvents(kafka, table))
       source.note(`commit ${transaction} has ${table.name} ${op} ${key} ${JSON.stringify(after)}`);
   checkTopics(model, kafka, { isCompacted, maySplit: swarm.choices.has('connect.atomic-changes') });
+  source.boundaries.checkCurrent();
   assert.equal(await source.findProblem(), undefined);
+}
+
+function addTables({ model }: SimulatedSource): void {
+  for (const table of model.tables) if (table.selection === 'excluded') table.selection = 'added';
+}
+
+async function writeConstantly(source: SimulatedSource): Promise<void> {
+  const { writers, boundaries } = source;
+  const end = boundaries.count + 5;
+  writers.maxPause = 0;
+  writers.remaining = Infinity;
+  while (boundaries.count < end) {
+    await source.runFor(100);
+    assert(boundaries.partialCommits <= MAX_COMMITS_PER_BOUNDARY, 'constant writes prevent a boundary');
+  }
+  writers.remaining = 0;
 }
 
 function apply(source: SimulatedSource, operation: Operation, random: SeededRandom): Fault | undefined {
@@ -92,6 +120,9 @@ function apply(source: SimulatedSource, operation: Operation, random: SeededRand
     case 'create-table':
       writers.fill(model.createTable(`table${tables.length}`, 'keyed'), random.integer(8));
       break;
+    case 'add-table':
+      addTables(source);
+      return 'stop';
     case 'create-outbox':
       // An outbox that is older than the source is copied like any table.
       if (tables.length === model.tables.length && model.sender !== undefined)

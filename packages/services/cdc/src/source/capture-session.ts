@@ -34,6 +34,8 @@ import {
 } from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
 import { BoundaryTracker } from './boundary/boundary-tracker.ts';
+import { LateValues } from './boundary/late-values.ts';
+import { MigrationGuard } from './boundary/migration-guard.ts';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { CatalogWatch } from './catalog-watch.ts';
 import { ChangeProcessor } from './change-processor.ts';
@@ -52,6 +54,7 @@ import { RepeatCheck } from './repair/repeat-check.ts';
 import { rejectRecord, type SetAsideTables } from './repair/set-aside-tables.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
 import { WrittenPartitions } from './repair/written-partitions.ts';
+import type { CatalogVersion } from './server/catalog-version.ts';
 import type { CurrentTable, Table } from './server/catalog.ts';
 import { stateOf } from './server/connection.ts';
 import type { Catalog, ChangeStream, Database, Replication } from './server/database.ts';
@@ -117,6 +120,7 @@ export class CaptureSession {
   #repeats!: RepeatCheck;
   #session!: SessionContext;
   #newOutboxes!: NewOutboxes;
+  #guard!: MigrationGuard;
   #boundaries!: BoundaryTracker;
   #retention!: WalRetention;
   /** Undefined until `#start` has committed. */
@@ -165,7 +169,7 @@ export class CaptureSession {
     cleanup.defer(() => signal.removeEventListener('abort', onStop));
     this.#catalog = await database.openCatalog();
     const version = await this.#catalog.readVersion();
-    const { replication, start } = await this.#start();
+    const { replication, start } = await this.#start(version);
     const monitor = (this.#monitor = cleanup.use(
       new SlotMonitor(
         { catalog: await database.openCatalog(), owner: this.#owner },
@@ -188,7 +192,7 @@ export class CaptureSession {
     if (gap !== undefined) throw new RetriableError(gap.reason);
     monitor.watch(stream);
     this.#context.logger.info({ event: 'postgres.streaming', slot }, 'following the changes');
-    await this.#follow(stream, new CatalogWatch(this.#session, version));
+    await this.#follow(stream, new CatalogWatch(this.#session, this.#guard, version));
     await monitor.check();
   }
 
@@ -197,7 +201,9 @@ export class CaptureSession {
     throw this.#session === undefined ? error : this.#status.setAside.onFailure(error, this.#session);
   }
 
-  async #start(): Promise<{ readonly replication: Replication; readonly start: SlotStart }> {
+  async #start(
+    version: CatalogVersion,
+  ): Promise<{ readonly replication: Replication; readonly start: SlotStart }> {
     const config = this.#config;
     const status = this.#status;
     const { logger } = this.#context;
@@ -243,8 +249,11 @@ export class CaptureSession {
       hasEventRouter: this.#transactions.hasEventRouter,
       stored: start.isFresh ? undefined : offset,
     });
-    this.#boundaries = new BoundaryTracker(this.#session, {
+    this.#guard = new MigrationGuard(this.#session, version);
+    await this.#guard.restore(offset);
+    this.#boundaries = new BoundaryTracker(this.#session, this.#guard, {
       ...start,
+      hasRecords: (topic) => this.#written.findEnds(topic).size > 0,
       stored: offset,
       hasNewOwner: stored?.ownerEpoch !== this.#owner.epoch,
     });
@@ -278,6 +287,7 @@ export class CaptureSession {
       repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings, [
         ...this.#formatWarnings.values(),
         ...this.#tableWarnings,
+        ...this.#boundaries.warnings,
       ]);
     await this.#commit();
     status.isFirstSession = false;
@@ -425,6 +435,7 @@ export class CaptureSession {
       ),
       topics,
       position,
+      lateValues: new LateValues({ catalog: this.#catalog, plan, position }),
       events: new EventWriter(
         config,
         database,
@@ -473,6 +484,7 @@ export class CaptureSession {
     const earlier = new Set(plan.names);
     await this.#newOutboxes.update(publication);
     const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
+    this.#boundaries.newestOid = publication.newestOid;
     repairs.onUnstreamed(this.#session.migrations.update(definitions, replaced));
     for (const table of earlier.difference(new Set(plan.names))) repairs.onReleased(table);
     const tables = new Map(
@@ -525,6 +537,7 @@ export class CaptureSession {
       stream,
       processor,
       snapshot,
+      boundaries: this.#boundaries,
       maintain: () => this.#maintain(watch),
       needsMaintenance: async () =>
         this.#requests.hasNew || (await watch.hasChanged()) || (await watch.isAwaited(this.#committedLsn)),
@@ -542,7 +555,8 @@ export class CaptureSession {
       const tx: SourceTransaction = { ...plain, send: (records) => plain.send(records, rejectRecord) };
       await tx.send(events.drain());
       await sendMore?.(tx);
-      await this.#noteWritten(await tx.flush());
+      const [written] = await Promise.all([tx.flush(), this.#boundaries.prepare()]);
+      await this.#noteWritten(written);
       const repeats = this.#repeats.toOffset(this.#transactions.producerId, this.#context.clock.now());
       const { recent, all } = this.#written.toOffsets();
       this.#states.store(
@@ -581,7 +595,8 @@ export class CaptureSession {
     const { position, repairs, topics } = this.#session;
     await this.#updateRetention();
     this.#onProgress();
-    if (watch.beginCheck() || this.#problems.length > 0) await this.#checkCatalog();
+    if (watch.beginCheck() || this.#problems.length > 0)
+      await this.#guard.compare(() => this.#checkCatalog());
     await this.#newOutboxes.catchUp();
     repairs.checkTopics(await topics.describe(repairs.topicNames));
     repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
@@ -589,7 +604,7 @@ export class CaptureSession {
     this.#status.setAside.check(this.#session.plan);
   }
 
-  async #checkCatalog(): Promise<void> {
+  async #checkCatalog(): Promise<boolean> {
     try {
       const publication = await this.#catalog.inspectPublication();
       if (!publication.exists)
@@ -597,10 +612,12 @@ export class CaptureSession {
       const extended = await this.#catalog.extendPublication(publication);
       const definitions = await this.#catalog.readTableDefinitions(this.#filter, extended.captured);
       await this.#applyPublication(extended, definitions);
+      return true;
     } catch (error) {
       // A table can be dropped while the catalog is read.
       if (stateOf(error) === undefined) throw error;
       this.#problems = [errorMessage(error)];
+      return false;
     }
   }
 }

@@ -33,9 +33,9 @@ test('commits a position without events early only while a verifier waits', () =
 
 test('leaves a busy database with 1,000 tables to the periodic check', async () => {
   const position = { lsn: 0 };
-  const catalog = { readVersion: () => assert.fail('the catalog was read') };
-  const context = { position, catalog, clock: { monotonic: () => position.lsn * 1000 } };
-  const watch = new CatalogWatch(context as never, { text: '', tables: 1000 });
+  const guard = { readNow: () => assert.fail('the catalog was read') };
+  const context = { position, clock: { monotonic: () => position.lsn * 1000 } };
+  const watch = new CatalogWatch(context as never, guard as never, { text: '', tables: 1000 } as never);
   for (let lsn = 1; lsn <= 60; lsn++) {
     position.lsn = lsn;
     assert.equal(await watch.hasChanged(), false);
@@ -46,7 +46,7 @@ test('limits the checks that a session with the name of a verifier can cause', a
   const position = { lsn: 0 };
   const catalog = { hasWaitingVerifier: () => true };
   const context = { position, catalog, clock: { monotonic: () => position.lsn * 10 } };
-  const watch = new CatalogWatch(context as never, { text: '', tables: 1000 });
+  const watch = new CatalogWatch(context as never, {} as never, { text: '', tables: 1000 } as never);
   let checks = 0;
   for (let lsn = 1; lsn <= 1000; lsn++) {
     position.lsn = lsn;

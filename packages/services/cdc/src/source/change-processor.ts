@@ -93,7 +93,7 @@ export class ChangeProcessor implements AsyncDisposable {
     this.#newOutboxes = outbox.newTables;
     this.#context = context;
     this.#snapshot = snapshot;
-    this.#toast = new ToastReader(context.database, context.clock);
+    this.#toast = new ToastReader(context);
     this.#removal = new RowRemoval(context);
   }
 
@@ -313,12 +313,16 @@ export class ChangeProcessor implements AsyncDisposable {
     const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
     const hasNewKey = old !== undefined && !format.hasSameKey(old, row);
     // The copy may not have reached the row yet, and compaction removes the event that has the value.
-    const canLackPreviousEvent =
-      change.kind === 'insert' || hasNewKey || isCopying || repairs.isCompacted(format.table);
-    const missing = isNew ? format.findMissing(row, canLackPreviousEvent) : [];
-    if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
+    const canBeFirst = change.kind === 'insert' || hasNewKey || isCopying;
+    const columns = isNew ? format.findMissing(row, canBeFirst || repairs.isCompacted(format.table)) : [];
+    if (columns.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
     return this.#toast
-      .complete(format.table, row, missing, transaction.xid)
+      .complete(
+        format.table,
+        row,
+        { columns, required: format.findMissing(row, canBeFirst) },
+        transaction.xid,
+      )
       .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
   }
 

@@ -3,6 +3,7 @@
 import type { Logger } from '@moldau/client';
 import type { SourceTopics, SourceTransaction } from '@moldau/connect/toolkit';
 import type { Clock } from '@moldau/runtime';
+import type { LateValues } from './boundary/late-values.ts';
 import type { CaptureConfig } from './capture-config.ts';
 import type { EventWriter } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
@@ -26,6 +27,7 @@ export interface SessionContext {
   readonly topics: SourceTopics;
   readonly position: StreamPosition;
   readonly events: EventWriter;
+  readonly lateValues: LateValues;
   readonly createFormat: (table: Table) => TableFormat;
   /** See `SourceTransactions`. */
   readonly sendsSingly: () => boolean;

@@ -159,7 +159,7 @@ function listKeys(committed: Committed, server: string, state: StateName): Sourc
 }
 
 function countPages(first: SourceOffset | undefined): number {
-  return Math.max(1, Math.min(Number(first?.pages) || 1, MAX_PAGES));
+  return Math.max(1, Math.min(toNumber(first?.pages), MAX_PAGES));
 }
 
 function listVersions(position: SourceOffset | undefined): number[] | undefined {
@@ -172,9 +172,14 @@ function keyOf(server: string, state: StateName, page: number): SourcePartition 
 }
 
 function formatOf(page: SourceOffset): number {
-  return Number(page.format) || 0;
+  return toNumber(page.format);
 }
 
 function versionOf(page: SourceOffset | undefined): number {
-  return Number(page?.version) || 0;
+  return toNumber(page?.version);
+}
+
+/** Returns 0 for a malformed field. `Number` throws for some objects. */
+function toNumber(value: unknown): number {
+  return typeof value === 'object' ? 0 : Number(value) || 0;
 }

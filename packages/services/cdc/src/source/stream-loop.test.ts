@@ -25,6 +25,7 @@ test('ends a Kafka transaction before its timeout when each record needs a slow 
   };
   const options = {
     stream: { takenBytes: 0, hasMessages: true, wait() {}, take: () => ({ kind: 'insert' }) },
+    boundaries: { observe() {} },
     processor: { changes: 0, apply: (change: object) => void records.push(change) },
   };
   await new StreamLoop(context as never, options as never).run();

@@ -4,9 +4,11 @@
 // Invariants:
 // - A Kafka transaction ends between database transactions, unless one exceeds the limits below.
 // - Chunks and checks start between database transactions, when all events have been committed.
+// - Once the checks allow a boundary, it is committed before the next change is applied.
 
 import type { SourceTransaction } from '@moldau/connect/toolkit';
 import { InternalLimit, invariant, sleep } from '@moldau/primitives';
+import type { BoundaryTracker } from './boundary/boundary-tracker.ts';
 import type { ChangeProcessor } from './change-processor.ts';
 import { BATCH_RECORDS, SINGLY_SENT_RECORDS } from './events/event-writer.ts';
 import type { ChangeStream } from './server/database.ts';
@@ -28,6 +30,7 @@ export interface StreamLoopOptions {
   readonly stream: ChangeStream;
   readonly processor: ChangeProcessor;
   readonly snapshot: IncrementalSnapshot;
+  readonly boundaries: BoundaryTracker;
   /** Checks the tables and the topics. */
   readonly maintain: () => Promise<void>;
   /** Returns whether `maintain` should run before its interval has passed. */
@@ -52,16 +55,20 @@ export class StreamLoop {
   /** Resolves when the source has been stopped. */
   async run(): Promise<void> {
     const { clock, signal, events, position, plan, commit } = this.#context;
-    const { snapshot, maintain, needsMaintenance, hasChangedState, canSlotAdvance } = this.#options;
+    const { stream, snapshot, boundaries, maintain, needsMaintenance } = this.#options;
+    const { hasChangedState, canSlotAdvance } = this.#options;
     let maintainAtMs = clock.monotonic() + MAINTENANCE_INTERVAL_MS;
     while (!signal.aborted) {
       invariant(events.records.length === 0, 'events have outlived their Kafka transaction');
+      const mustCompare = !position.isInTransaction && (await boundaries.settle(stream));
       const isMaintained =
-        !position.isInTransaction && (clock.monotonic() >= maintainAtMs || (await needsMaintenance()));
+        !position.isInTransaction &&
+        (mustCompare || clock.monotonic() >= maintainAtMs || (await needsMaintenance()));
       if (isMaintained) {
         await maintain();
         maintainAtMs = clock.monotonic() + MAINTENANCE_INTERVAL_MS;
       }
+      if (!position.isInTransaction && boundaries.isChanged) await commit();
       if (!position.isInTransaction) await snapshot.step();
       if (position.isInTransaction || !(snapshot.canStep || isMaintained)) await this.#wait();
       await this.#readBatch({ stopsAtCommit: position.isInTransaction });
@@ -100,15 +107,19 @@ export class StreamLoop {
   }
 
   async #wait(): Promise<void> {
-    const { stream, processor } = this.#options;
-    if (processor.isBusy) stream.throwIfFailed();
-    else await stream.wait();
+    const { stream, processor, boundaries } = this.#options;
+    if (processor.isBusy) return stream.throwIfFailed();
+    const delayMs = stream.hasMessages ? undefined : boundaries.findDelay();
+    const timer =
+      delayMs === undefined ? undefined : this.#context.clock.setTimer(delayMs, () => stream.wake());
+    await stream.wait();
+    timer?.cancel();
   }
 
   /** Applies a batch of the buffered messages. */
   async #readBatch({ stopsAtCommit }: { readonly stopsAtCommit: boolean }): Promise<void> {
     const { clock, events } = this.#context;
-    const { stream, processor } = this.#options;
+    const { stream, processor, boundaries } = this.#options;
     events.setTime(clock.now());
     if (processor.isBusy) return await processor.resume();
     const endBytes = stream.takenBytes + BATCH_BYTES;
@@ -117,6 +128,7 @@ export class StreamLoop {
     while (events.records.length < maxRecords && stream.takenBytes < endBytes && !processor.isBusy) {
       const message = stream.take();
       if (message === undefined) return;
+      boundaries.observe(message);
       const querying = processor.apply(message);
       if (querying !== undefined) await querying;
       if (stopsAtCommit && message.kind === 'commit') return;

@@ -26,9 +26,11 @@ function createReader(visibleAtMs = 0) {
       return server.hasRow ? names.map(() => (isVisible() ? 'new' : 'old')) : undefined;
     },
   };
-  const reader = new ToastReader({ openReader: async () => connection } as never, clock);
+  const database = { openReader: async () => connection };
+  const reader = new ToastReader({ database, clock, lateValues: { find() {}, onRead() {} } } as never);
+  const body = { columns: [1], required: [] };
   const readBody = async () =>
-    (await scheduler.run(reader.complete(STREAMED as never, ['1', undefined], [1], XID)))[1];
+    (await scheduler.run(reader.complete(STREAMED as never, ['1', undefined], body, XID)))[1];
   return { server, readBody };
 }
 

@@ -7,9 +7,11 @@ import type { SourceOffset, TableDifference } from '@moldau/connect/toolkit';
 
 /** Why the topics are not a state of the database. Each text completes the sentence "The source ...". */
 export const OBSTACLES = {
+  check: 'has not ruled out a migration yet',
   copy: 'is copying or repairing tables',
   replay: 'has not caught up since its start',
   transaction: 'has published only a part of a transaction',
+  values: 'has read large values that can be newer than their changes',
 } as const;
 
 export type Obstacle = keyof typeof OBSTACLES;
@@ -47,7 +49,7 @@ export function parseBoundaryFields(position: SourceOffset | undefined): Boundar
     heldTopics: toList(position!['moldau_held']),
     differences: toList(position!['moldau_differs']).map((text) => {
       const [topic, sinceMs] = text.split(':');
-      return { topic: topic!, sinceMs: Number(sinceMs) || 0 };
+      return { topic: topic!, sinceMs: new Date(Number(sinceMs)).getTime() || 0 };
     }),
   };
 }

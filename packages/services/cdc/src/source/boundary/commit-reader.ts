@@ -28,13 +28,13 @@ export function createCommitReader(): CommitReader {
   return (connector, key, offset) => {
     if (!isPlainObject(key) || typeof key['server'] !== 'string') return undefined;
     const { server, state, page = 0 } = key;
-    if (state !== undefined && state !== 'partitions') return undefined;
+    if ((state !== undefined && state !== 'partitions') || typeof page !== 'number') return undefined;
     const id = JSON.stringify([connector, server]);
     const source = sources.get(id) ?? { position: undefined, pages: new Map(), hasReportedPages: false };
     sources.set(id, source);
     if (state === undefined) source.position = offset;
-    else if (offset === undefined) source.pages.delete(Number(page));
-    else source.pages.set(Number(page), offset);
+    else if (offset === undefined) source.pages.delete(page);
+    else source.pages.set(page, offset);
     const commit = toCommit(source, state !== undefined);
     if (source.position === undefined && source.pages.size === 0) sources.delete(id);
     return { id, connector, commit };

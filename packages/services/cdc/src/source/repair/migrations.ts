@@ -77,6 +77,8 @@ export interface MigrationsOptions {
 export class Migrations {
   /** True until the next call of `toOffsets`. */
   isChanged = false;
+  /** True if events have not fitted the definitions since the last update. The next one decides. */
+  hasObservations = false;
   /** The columns and the rows that the topics lack, whatever is copied. */
   omissions: readonly string[] = [];
   /** The OIDs of the tables whose enum labels have changed. The stream removes one when it reads them. */
@@ -113,6 +115,7 @@ export class Migrations {
    */
   update(tables: readonly DefinedTable[], replaced: readonly CapturedTable[]): CapturedTable[] {
     const { config, topics } = this.#options;
+    this.hasObservations = false;
     const replacedOids = new Set(replaced.map(({ oid }) => oid));
     const { states = [], outboxes = [] } = Object.groupBy(tables, ({ table }) =>
       config.roleOf(table) === 'outbox' ||
@@ -180,7 +183,7 @@ export class Migrations {
       ...definition,
       streamedPartitions: [...streamedPartitions, oid],
     });
-    this.isChanged = true;
+    this.isChanged = this.hasObservations = true;
   }
 
   /** Notes that a snapshot publishes rows in this format. */
@@ -262,7 +265,7 @@ export class Migrations {
       lastDroppedColumn: 0,
     };
     this.#definitions.set(qualify(table), assumed);
-    this.isChanged = true;
+    this.isChanged = this.hasObservations = true;
     return assumed;
   }
 
@@ -278,7 +281,7 @@ export class Migrations {
     const { shapes = [] } = definition;
     if (shapes.length >= MAX_SHAPES || shapes.some((each) => isDeepStrictEqual(each, shape))) return;
     this.#definitions.set(name, { ...definition, shapes: [...shapes, shape] });
-    this.isChanged = true;
+    this.isChanged = this.hasObservations = true;
   }
 
   #observeLabel(name: string, label: readonly [column: string, label: string], lsn: number): void {
@@ -287,7 +290,7 @@ export class Migrations {
     const { labels = [] } = definition;
     if (labels.some((each) => isDeepStrictEqual(each, label))) return;
     this.#definitions.set(name, { ...definition, labels: [...labels, label] });
-    this.isChanged = true;
+    this.isChanged = this.hasObservations = true;
   }
 
   /** The stream is behind the catalog, so it still delivers changes from before a known migration. */

@@ -69,7 +69,11 @@ export class Connection {
     return this.#client.connection;
   }
 
-  async query<Row extends QueryResultRow>(text: string, values?: readonly unknown[]): Promise<Row[]> {
+  /** @param text with a name, the server plans the statement only once */
+  async query<Row extends QueryResultRow>(
+    text: string | { readonly name: string; readonly text: string },
+    values?: readonly unknown[],
+  ): Promise<Row[]> {
     try {
       return (await this.#client.query<Row>(text, values as unknown[] | undefined)).rows;
     } catch (error) {

@@ -94,3 +94,16 @@ test('wakes its reader with a retriable error when the server ends the stream', 
   await waiting;
   assert.throws(() => stream.take(), RetriableError);
 });
+
+test('looks ahead to a position without taking messages, unless the server is slow or the buffer is full', async () => {
+  const { stream, sendKeepalive, wait } = startStream();
+  sendKeepalive(1);
+  const looking = stream.lookAhead(2);
+  sendKeepalive(2);
+  assert.deepEqual(await looking, [stream.take(), stream.take()]);
+  const slow = stream.lookAhead(3);
+  await wait(2000);
+  assert.equal(await slow, undefined);
+  sendKeepalive(3, 2 * MIB);
+  assert.equal(await stream.lookAhead(4), undefined);
+});

@@ -20,6 +20,7 @@ const MAX_BUFFERED_BYTES = 2 * 1024 * 1024;
 const STATUS_INTERVAL_MS = 1000;
 /** The server can be silent for long while it decodes a large transaction. */
 const MAX_SILENCE_MS = 300_000;
+const MAX_LOOK_AHEAD_MS = 1000;
 
 export interface StreamOptions {
   readonly slot: string;
@@ -44,6 +45,8 @@ export class ReplicationStream implements Disposable {
   #isPaused = false;
   #silentIntervals = 0;
   #confirmedLsn = 0;
+  /** Every transaction that commits before it has been received. */
+  #receivedLsn = 0;
   #failure: Error | undefined;
   #timer: Timer | undefined;
   #wake: (() => void) | undefined;
@@ -103,6 +106,16 @@ export class ReplicationStream implements Disposable {
       await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 
+  /** Returns the messages up to a position without taking them, unless they are too many or too slow. */
+  async lookAhead(lsn: number): Promise<readonly Message[] | undefined> {
+    const endMs = this.#clock.monotonic() + MAX_LOOK_AHEAD_MS;
+    while (this.#receivedLsn < lsn) {
+      if (this.#isPaused || this.#failure !== undefined || this.#clock.monotonic() >= endMs) return undefined;
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    return this.#queue.toArray().map(({ message }) => message);
+  }
+
   wake(): void {
     this.#wake?.();
     this.#wake = undefined;
@@ -135,6 +148,8 @@ export class ReplicationStream implements Disposable {
       const message = decodeMessage(chunk, codePage);
       if (message === undefined) return;
       this.#queue.push({ message, size: chunk.length });
+      if (message.kind === 'commit' || message.kind === 'keepalive')
+        this.#receivedLsn = Math.max(this.#receivedLsn, message.lsn);
     } catch (error) {
       return this.fail(error as Error);
     }

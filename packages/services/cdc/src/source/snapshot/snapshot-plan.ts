@@ -106,6 +106,8 @@ export class SnapshotPlan {
   additions = 0;
   /** True until the next call of `toOffsets`. */
   isChanged = true;
+  /** True if the stream has delivered a table under another name since the last update. */
+  hasRenames = false;
   #areTablesChanged = true;
   #isUpdated = false;
   readonly #setAside = new Map<number, SetAsideMode>();
@@ -234,6 +236,7 @@ export class SnapshotPlan {
     const known = this.#tables;
     this.#captured = captured;
     this.#isUpdated = true;
+    this.hasRenames = false;
     this.#tables = new Map(captured.map((table) => [table.oid, describe(table)]));
     const changed = new Set(
       known.keys().filter((oid) => known.get(oid)!.join('\0') !== this.#tables.get(oid)?.join('\0')),
@@ -320,7 +323,7 @@ export class SnapshotPlan {
     if (known === undefined || known[1] === name) return;
     const [, ...rest] = known;
     this.#tables.set(oid, [RENAMED, ...rest]);
-    this.isChanged = this.#areTablesChanged = true;
+    this.isChanged = this.#areTablesChanged = this.hasRenames = true;
   }
 
   /** Returns the key columns of a table, which can have been dropped since the source was stopped. */
