@@ -143,6 +143,43 @@ export const CASES: CaseTable = {
     await replica.waitUntilEqual();
   },
 
+  async 'a replica advances with a hot row, and never has a TOAST value that is newer than the row'(f) {
+    const schema = `create table t (id int primary key, n int, edition int, doc text);
+      alter table t alter doc set storage external`;
+    await f.sql(`${schema}; insert into t values (1, 0, 0, '0 ' || ${LARGE})`);
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(schema, ['t']);
+    await replica.waitUntilEqual();
+    const writer = await f.connect();
+    await using reader = await f.postgres.connect(`${f.name}_copy`);
+    const seen = new Set<number>();
+    for (let edition = 1; seen.size < 20; edition++) {
+      assert(edition < 20_000, `the replica has had only ${seen.size} states`);
+      // A savepoint gives the row another transaction id than the stream has.
+      await writer.query('begin; savepoint s; update t set n = n + 1; commit');
+      await writer.query(`update t set edition = ${edition}, doc = '${edition} ' || ${LARGE}`);
+      const { rows } = await reader.query("select edition, split_part(doc, ' ', 1)::int as doc from t");
+      assert.equal(rows[0].doc, rows[0].edition);
+      seen.add(rows[0].edition);
+    }
+    await replica.waitUntilEqual();
+  },
+
+  async 'a replica gets the rows that a migration has rewritten together with its streamed changes'(f) {
+    const schema =
+      'create table t (id int primary key, price int); create table unit (id int primary key, n int)';
+    await f.sql(`${schema}; insert into t values (1, 1); insert into unit values (1, 1)`);
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(schema, ['t', 'unit']);
+    await replica.waitUntilEqual();
+    await f.sql('alter table t alter price type int using price * 100; update unit set n = 100');
+    const [row] = await f.until(async () => {
+      const rows = await f.postgres.sql('select price from t, unit where n = 100', `${f.name}_copy`);
+      return rows.length > 0 && rows;
+    });
+    assert.equal(row!['price'], 100);
+  },
+
   async 'a value that its schema cannot hold fails the task with a remedy that works'(f) {
     await f.sql('create table t (id int primary key, a int[], n numeric(5, 2))');
     await f.start({ ...WITHOUT_REPAIRS, 'decimal.handling.mode': 'precise' });
