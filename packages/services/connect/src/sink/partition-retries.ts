@@ -34,6 +34,8 @@ export interface PartitionRetriesOptions {
   readonly consumer: Consumer<RawConsumerRecord>;
   readonly retryOptions: RetryOptions;
   readonly commit: (pipeline: PartitionPipeline) => Promise<void>;
+  /** Resolves when a partition whose backoff has ended may be read again. */
+  readonly waitForTurn: (partition: TopicPartition) => Promise<void> | undefined;
   readonly logger: Logger;
   /** Aborted when the task ends. */
   readonly signal: AbortSignal;
@@ -82,7 +84,7 @@ export class PartitionRetries {
   async onFailure(pipeline: PartitionPipeline, error: unknown, timestamp = -1): Promise<void> {
     if (error instanceof RewindError) return await this.#rewind(pipeline, error);
     if (!this.canSetAside(error)) throw error;
-    const { consumer, commit, signal } = this.#options;
+    const { consumer, commit, waitForTurn, signal } = this.#options;
     const { partition } = pipeline;
     consumer.source.hold(partition);
     // An operator can then skip exactly the rejected record. The next attempt repeats a step that fails.
@@ -95,6 +97,7 @@ export class PartitionRetries {
     consumer.pause([partition]);
     consumer.source.rewind(partition, pipeline.durable);
     await this.#setAside(partition, pipeline.durable, error, timestamp);
+    await waitForTurn(partition);
     if (signal.aborted) return;
     consumer.resume(consumer.paused.filter((each) => partitionKey(each) === partitionKey(partition)));
   }

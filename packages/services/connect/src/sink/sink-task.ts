@@ -172,6 +172,7 @@ export class SinkTask {
         onRecovery: () => this.#logIfRecovered(),
       },
       commit: (pipeline) => this.#committer.commit([pipeline], this.#abortController.signal),
+      waitForTurn: (partition) => this.#rounds?.waitForTurn(partition),
       signal: this.#abortController.signal,
     });
     this.#recovery = new SinkRecovery({

@@ -130,6 +130,27 @@ void test('says since when a table is set aside, and brings it back at once', ()
     assert.equal(sink.status().state, 'running');
   }));
 
+void test('continues with the other tables although the retries of a table overlap', () =>
+  Replica.run(async (replica) => {
+    const { source, destination, simulation } = replica;
+    let attempts = 0;
+    destination.onStep = async (step, topic) => {
+      if (step !== 'write' || topic !== 'b') return;
+      // An attempt lasts until the other partition has begun its next one, or for five seconds.
+      const attempt = ++attempts;
+      const isLatest = (): boolean => attempt === attempts;
+      for (let waits = 0; waits < 5 && isLatest(); waits++) await simulation.sleep(SECOND);
+      throw new ConnectorFailure('Grant it.');
+    };
+    await replica.start({ 'errors.retry.delay.max.ms': 1000 });
+    for (let count = 0; count < 12; count++) await source.publish().then(() => simulation.sleep(SECOND));
+    await simulation.sleep(MINUTE);
+    assert.deepEqual(destination.values, [12, 12, 0, 0]);
+    destination.onStep = () => {};
+    await simulation.sleep(MINUTE);
+    assert.deepEqual(destination.values, stateAfter(12));
+  }));
+
 void test('reports the tables that the source has set aside', () =>
   Replica.run(async (replica) => {
     const sink = await replica.start();

@@ -72,6 +72,8 @@ export class Rounds {
   readonly #foreign = new Map<string, string>();
   /** The current commit or abort. It never rejects. */
   #ending: Promise<void> = Promise.resolve();
+  /** Resolves when the partitions that are set aside may try again. */
+  #turn = Promise.withResolvers<void>();
   #verification: 'none' | 'running' | 'due-again' = 'none';
   #isProbing = false;
 
@@ -178,6 +180,11 @@ export class Rounds {
     return false;
   }
 
+  /** Delays the retry of a partition that is set aside. Overlapping retries would keep the round open. */
+  async waitForTurn(partition: TopicPartition): Promise<void> {
+    if (this.#state === 'writing' && this.#setAside.has(partitionKey(partition))) await this.#turn.promise;
+  }
+
   /** Call it every second, and when the checks have ended. A position can advance without a batch. */
   tick(): void {
     const { boundaries } = this.#options;
@@ -274,6 +281,12 @@ export class Rounds {
       this.#targets.add(key);
       this.#options.retryNow(key);
     }
+    this.#giveTurn();
+  }
+
+  #giveTurn(): void {
+    this.#turn.resolve();
+    this.#turn = Promise.withResolvers();
   }
 
   #forgetFailures(): void {
@@ -330,6 +343,7 @@ export class Rounds {
   }
 
   #end(ending: Promise<void>): void {
+    this.#giveTurn();
     this.#ending = ending.then(() => this.#step()).catch(this.#options.onFailure);
   }
 
