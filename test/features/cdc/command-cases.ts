@@ -132,6 +132,9 @@ export function startWorker(url: string, brokers: string, logFile?: string): Pro
     new URL(url).host,
     '--brokers',
     brokers,
+    // A group's members then show on which worker they run.
+    '--client-id',
+    new URL(url).host,
   ];
   return new ProgramProcess({ name: 'the worker', command, logFile, signalAtExit: 'SIGKILL' });
 }

@@ -24,6 +24,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   repair: () => import('./repair-cases.ts'),
   recovery: () => import('./recovery-cases.ts'),
   replicas: () => import('./replica-cases.ts'),
+  rounds: () => import('./rounds/round-cases.ts'),
   search: async () => ({ CASES: (await import('./replica-cases.ts')).SEARCH_CASES }),
   security: () => import('./security-cases.ts'),
   cluster: () => import('./cluster-cases.ts'),
