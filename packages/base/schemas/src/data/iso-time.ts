@@ -27,13 +27,20 @@ export function floorDiv(dividend: bigint, divisor: bigint): bigint {
   return dividend / divisor - (dividend % divisor < 0n ? 1n : 0n);
 }
 
+/** Successive values often have the same date. */
+let lastFormatted = { days: 0n, text: '1970-01-01' };
+let lastParsed: { readonly parts: readonly string[]; readonly days: bigint } | undefined;
+
 /** Formats days since the Unix epoch. Years outside 0 to 9999 have a sign and at least six digits. */
 export function formatDate(days: bigint): string {
+  if (days === lastFormatted.days) return lastFormatted.text;
   const era = floorDiv(days, DAYS_PER_ERA);
   const text = new Date(Number(days - era * DAYS_PER_ERA) * MILLIS_PER_DAY).toISOString();
   const year = Number(text.slice(0, 4)) + Number(era) * 400;
   const sign = year < 0 ? '-' : year > 9999 ? '+' : '';
-  return `${sign}${String(Math.abs(year)).padStart(sign === '' ? 4 : 6, '0')}${text.slice(4, 10)}`;
+  const date = `${sign}${String(Math.abs(year)).padStart(sign === '' ? 4 : 6, '0')}${text.slice(4, 10)}`;
+  lastFormatted = { days, text: date };
+  return date;
 }
 
 /**
@@ -43,10 +50,14 @@ export function formatDate(days: bigint): string {
 export function formatTime(nanos: bigint): string {
   if (nanos < 0n) return `-${formatTime(-nanos)}`;
   const seconds = nanos / NANOS_PER_SECOND;
-  const parts = [seconds / 3600n, (seconds / 60n) % 60n, seconds % 60n];
+  const ofHour = Number(seconds % 3600n);
   const fraction = String(nanos % NANOS_PER_SECOND).padStart(9, '0');
   const digits = fraction.endsWith('000000') ? 3 : fraction.endsWith('000') ? 6 : 9;
-  return `${parts.map((part) => String(part).padStart(2, '0')).join(':')}.${fraction.slice(0, digits)}`;
+  return `${pad(seconds / 3600n)}:${pad(Math.floor(ofHour / 60))}:${pad(ofHour % 60)}.${fraction.slice(0, digits)}`;
+}
+
+function pad(part: number | bigint): string {
+  return part < 10 ? `0${part}` : String(part);
 }
 
 /** Formats nanoseconds since the Unix epoch, without a zone suffix. */
@@ -93,11 +104,14 @@ export function parseTimestamp(text: string): bigint {
 
 function toEpochDays(parts: readonly string[] | undefined): bigint | undefined {
   if (parts === undefined) return undefined;
+  if (lastParsed?.parts.every((part, index) => part === parts[index]) === true) return lastParsed.days;
   const [year = 0, month = 0, day = 0] = parts.slice(0, 3).map(Number);
   const era = Math.floor((year - 2000) / 400);
   const date = new Date(Date.UTC(year - era * 400, month - 1, day));
   if (date.getUTCMonth() !== month - 1 || date.getUTCDate() !== day) return undefined;
-  return BigInt(date.getTime() / MILLIS_PER_DAY) + BigInt(era) * DAYS_PER_ERA;
+  const days = BigInt(date.getTime() / MILLIS_PER_DAY) + BigInt(era) * DAYS_PER_ERA;
+  lastParsed = { parts: parts.slice(0, 3), days };
+  return days;
 }
 
 function toNanosOfDay(parts: readonly (string | undefined)[] | undefined): bigint | undefined {

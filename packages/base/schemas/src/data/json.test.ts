@@ -28,6 +28,18 @@ void test('returns a plain number only if it prints as the same text', () => {
     assert.deepEqual(parseJson(text), new ExactNumber(text));
 });
 
+void test('puts each exact number in its place, however many a document has', () => {
+  fc.assert(
+    fc.property(fc.array(numberTextArbitrary, { maxLength: 150, size: 'max' }), (numbers) => {
+      const json = `[${numbers.map((number) => `{"__proto__":[1e20,"2e20"],"n":${number}}`).join()}]`;
+      assert.equal(stringifyJson(parseJson(json)), json);
+    }),
+  );
+  assert.deepEqual(parseJson('{"a":1.0,"b":2.0,"a":3}'), { a: 3, b: new ExactNumber('2.0') });
+  for (const text of ['[1.0.0]', '[01.0]', '[1.0e]', '[--1]', '[1.0 2.0]', '[012345678901234567890]'])
+    assert.throws(() => parseJson(text), { message: /^Invalid JSON/ });
+});
+
 void test('round-trips any document, including names such as __proto__', () => {
   fc.assert(fc.property(jsonArbitrary, (value) => assert.deepEqual(parseJson(stringifyJson(value)), value)));
 });

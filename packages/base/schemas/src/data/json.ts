@@ -1,9 +1,12 @@
-// Parses JSON without altering numbers. One scan checks the size limits and determines whether JSON.parse
-// would preserve every number in the text. If so, JSON.parse is used, because it is several times faster than
-// the lossless parser.
+// Parses JSON without altering numbers. One scan checks the size limits, and finds the numbers that JSON.parse
+// would alter. JSON.parse is several times faster than the lossless parser, so it reads a text with few such
+// numbers too. Each of them is first replaced with a placeholder:
+//
+//     {"ts_ns":1767225600000000000,"price":1.50}    ->    {"ts_ns":1e20,"price":2e20}
 //
 // Invariants:
 // - Both parsers give the same result, apart from numbers.
+// - No other number can equal a placeholder, because every number beyond the safe range is replaced.
 // - If a key is duplicated, its last value wins.
 
 import { describeJsonError } from '@moldau/primitives';
@@ -30,6 +33,15 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 /** Every integer with at most this many digits fits in a `number` exactly. */
 const SAFE_DIGITS = 15;
+const MAX_SAFE_TEXT = String(Number.MAX_SAFE_INTEGER);
+const MAX_PLACEHOLDERS = 64;
+const PLACEHOLDER_UNIT = 1e20;
+const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+
+interface NumberToken {
+  readonly start: number;
+  readonly digits: string;
+}
 
 const onDuplicateKey = ({ newValue }: { readonly newValue: unknown }): unknown => newValue;
 
@@ -45,14 +57,53 @@ export function parseJson(text: string): unknown {
 
 /** Like parseJson(), with another conversion. It must agree with JSON.parse wherever parseJson() does. */
 export function parseJsonWith(text: string, parseNumber: (text: string) => unknown): unknown {
-  const nativeIsExact = scan(text);
+  const inexact = scan(text);
   try {
-    return nativeIsExact ? (JSON.parse(text) as unknown) : parse(text, null, { parseNumber, onDuplicateKey });
+    if (inexact.length === 0) return JSON.parse(text) as unknown;
+    return (
+      parseWithPlaceholders(text, inexact, parseNumber) ?? parse(text, null, { parseNumber, onDuplicateKey })
+    );
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     throw new DataError(`Invalid JSON: ${describeJsonError(error).slice(0, 200).toWellFormed()}`, {
       cause: error,
     });
+  }
+}
+
+/** Returns undefined if the text is invalid or has too many such numbers. */
+function parseWithPlaceholders(
+  text: string,
+  inexact: readonly NumberToken[],
+  parseNumber: (text: string) => unknown,
+): unknown {
+  if (inexact.length > MAX_PLACEHOLDERS || !inexact.every(({ digits }) => JSON_NUMBER.test(digits)))
+    return undefined;
+  let replaced = '';
+  let end = 0;
+  for (const [index, { start, digits }] of inexact.entries()) {
+    replaced += `${text.slice(end, start)}${index + 1}e20`;
+    end = start + digits.length;
+  }
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(replaced + text.slice(end));
+  } catch {
+    // The message must quote the original text.
+    return undefined;
+  }
+  const numbers = inexact.map(({ digits }) => parseNumber(digits));
+  const root = { parsed };
+  restoreNumbers(root, numbers);
+  return root.parsed;
+}
+
+function restoreNumbers(container: Record<string, unknown>, numbers: readonly unknown[]): void {
+  for (const key of Object.keys(container)) {
+    const value = container[key];
+    if (typeof value === 'object' && value !== null) restoreNumbers(value as typeof container, numbers);
+    else if (typeof value === 'number' && value >= PLACEHOLDER_UNIT)
+      container[key] = numbers[Math.round(value / PLACEHOLDER_UNIT) - 1];
   }
 }
 
@@ -86,11 +137,11 @@ function isPlainNumber(text: string): boolean {
 }
 
 /**
- * Checks the limits on nesting depth and value count, and returns whether JSON.parse would preserve every
- * number. Does not check the syntax.
+ * Checks the limits on nesting depth and value count, and returns the numbers that JSON.parse would alter, up
+ * to one more than MAX_PLACEHOLDERS. Does not check the syntax.
  */
-function scan(text: string): boolean {
-  let exact = true;
+function scan(text: string): NumberToken[] {
+  const inexact: NumberToken[] = [];
   let depth = 0;
   let values = 0;
   for (let index = 0; index < text.length; index++) {
@@ -101,17 +152,22 @@ function scan(text: string): boolean {
       checkDepth(++depth);
       values++;
     } else if (code === CLOSE_BRACE || code === CLOSE_BRACKET) depth--;
-    else if (exact && (code === MINUS || isDigit(code))) {
+    else if (inexact.length <= MAX_PLACEHOLDERS && (code === MINUS || isDigit(code))) {
       const start = index;
       while (isDigit(text.charCodeAt(index + 1))) index++;
       const integerEnd = index;
       while (isNumberPart(text.charCodeAt(index + 1))) index++;
-      if (code === MINUS || index > integerEnd || index - start >= SAFE_DIGITS)
-        exact = isPlainNumber(text.slice(start, index + 1));
+      const isNatural = code !== MINUS && index === integerEnd;
+      if (isNatural && index - start < SAFE_DIGITS) continue;
+      const digits = text.slice(start, index + 1);
+      const isExact = isNatural
+        ? digits.length === MAX_SAFE_TEXT.length && digits <= MAX_SAFE_TEXT
+        : isPlainNumber(digits);
+      if (!isExact) inexact.push({ start, digits });
     }
   }
   new ValueBudget(text.length).reserve(values);
-  return exact;
+  return inexact;
 }
 
 function endOfString(text: string, start: number): number {
