@@ -120,13 +120,19 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
   return errors;
 }
 
+/** A replica asks about each of its source's topics for each commit. */
+let lastCompiled: { readonly pattern: string; readonly regex: RegExp | undefined } | undefined;
+
 /** Returns true if the topic is one of `topics` or matches `topics.regex`. */
 export function consumesTopic(
   { topics, 'topics.regex': pattern }: Pick<SinkConfig, 'topics' | 'topics.regex'>,
   topic: string,
 ): boolean {
   if (topics?.includes(topic) === true) return true;
-  return pattern !== undefined && isValidRegex(pattern) && compileTopicsRegex(pattern).test(topic);
+  if (pattern === undefined) return false;
+  if (lastCompiled?.pattern !== pattern)
+    lastCompiled = { pattern, regex: isValidRegex(pattern) ? compileTopicsRegex(pattern) : undefined };
+  return lastCompiled.regex?.test(topic) === true;
 }
 
 /**

@@ -25,26 +25,33 @@ export interface OffsetsTopic {
 /** A deleted offset is null. It must not throw, because that would stop the reader of the topic. */
 type OffsetWatcher = (connector: string, partition: unknown, offset: unknown) => void;
 
+interface Entry extends StoredOffset {
+  readonly key: string;
+  readonly connector: unknown;
+}
+
 export class SourceOffsetStore {
-  readonly #values = new Map<string, unknown>();
+  /** By key. A source looks its key up for each commit. */
+  readonly #entries = new Map<string, Entry>();
   readonly #watchers = new Set<OffsetWatcher>();
 
   apply(key: string, value: unknown): void {
-    if (value === null) this.#values.delete(key);
-    else this.#values.set(key, value);
-    for (const watcher of this.#watchers) notify(watcher, key, value);
+    const entry = { ...(this.#entries.get(key) ?? parseKey(key)), offset: value };
+    if (value === null) this.#entries.delete(key);
+    else this.#entries.set(key, entry);
+    for (const watcher of this.#watchers) notify(watcher, entry);
   }
 
   /** Calls `watcher` with each stored offset, and then with each change, until the signal is aborted. */
   watch(watcher: OffsetWatcher, signal: AbortSignal): void {
     if (signal.aborted) return;
-    for (const [key, value] of this.#values) notify(watcher, key, value);
+    for (const entry of this.#entries.values()) notify(watcher, entry);
     this.#watchers.add(watcher);
     signal.addEventListener('abort', () => this.#watchers.delete(watcher), { once: true });
   }
 
   get(key: string): unknown {
-    return this.#values.get(key);
+    return this.#entries.get(key)?.offset;
   }
 
   all(connector: string): readonly StoredOffset[] {
@@ -71,34 +78,29 @@ export class SourceOffsetStore {
     };
   }
 
-  #find(
-    connector: string,
-    sourcePartition: SourcePartition,
-  ): (StoredOffset & { readonly key: string }) | undefined {
+  #find(connector: string, sourcePartition: SourcePartition): Entry | undefined {
     const wanted = canonicalJson(sourcePartition);
     return this.#entriesFor(connector).find(({ partition }) => canonicalJson(partition) === wanted);
   }
 
-  #entriesFor(connector: string): readonly (StoredOffset & { readonly key: string })[] {
-    return [...this.#values].flatMap(([key, offset]) => {
-      const [name, partition] = parseKey(key);
-      return name === connector ? [{ key, partition, offset }] : [];
-    });
+  #entriesFor(connector: string): Entry[] {
+    return [...this.#entries.values()].filter((entry) => entry.connector === connector);
   }
 }
 
-function notify(watcher: OffsetWatcher, key: string, offset: unknown): void {
-  const [connector, partition] = parseKey(key);
+function notify(watcher: OffsetWatcher, { connector, partition, offset }: Entry): void {
   if (typeof connector === 'string') watcher(connector, partition, offset);
 }
 
-function parseKey(key: string): readonly unknown[] {
+function parseKey(key: string): Omit<Entry, 'offset'> {
+  let parts: unknown;
   try {
-    const parts: unknown = JSON.parse(key);
-    return Array.isArray(parts) ? parts : [];
+    parts = JSON.parse(key);
   } catch {
-    return [];
+    // Such a key belongs to no connector.
   }
+  const [connector, partition] = Array.isArray(parts) ? (parts as unknown[]) : [];
+  return { key, connector, partition };
 }
 
 /** Returns the same text for equal source partitions. */
