@@ -122,10 +122,11 @@ function encodeMoment(
   else if (zoned) stored = nanos + zone(nanos);
   const days = floorDiv(stored, NANOS_PER_DAY);
   const time = stored - days * NANOS_PER_DAY;
-  const [, year = '', monthAndDay] = /^([+-]?\d+)(.*)$/.exec(formatDate(days))!;
+  const iso = formatDate(days);
+  const year = Number(iso.slice(0, -6));
   // PostgreSQL has no year 0: ISO 8601's year 0 is 1 BC.
-  const [yearOfEra, era] = Number(year) > 0 ? [Number(year), ''] : [1 - Number(year), ' BC'];
-  const date = `${String(yearOfEra).padStart(4, '0')}${monthAndDay}`;
+  const [yearOfEra, era] = year > 0 ? [year, ''] : [1 - year, ' BC'];
+  const date = `${String(yearOfEra).padStart(4, '0')}${iso.slice(-6)}`;
   if (column.name === 'date') {
     if (time !== 0n) throw new DataError(`A date column would drop the time of ${describeValue(value)}.`);
     return `${date}${era}`;
@@ -221,7 +222,7 @@ function fitsIntervalFields(value: unknown, modifier: number): boolean {
  */
 function checkPrecision(nanos: bigint, precision: number, value: unknown): void {
   const digits = precision < 0 || precision > 6 ? 6 : precision;
-  if (nanos % 10n ** BigInt(9 - digits) !== 0n)
+  if (nanos % BigInt(10 ** (9 - digits)) !== 0n)
     throw new DataError(
       `The column stores ${digits} fraction digits of a second and would round ${describeValue(value)}.`,
     );
@@ -315,6 +316,7 @@ function encodeScalar(
     case 'int2':
     case 'int4':
     case 'int8':
+      if (Number.isSafeInteger(value) && schema?.name === undefined) return String(value);
       return String(toBigInt(toNumber(value, schema)));
     case 'numeric':
       return encodeNumeric(toNumber(value, schema), column.modifier);

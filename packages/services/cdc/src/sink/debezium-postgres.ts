@@ -4,7 +4,13 @@
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform. Under its short
 // name, its defaults are those of a replica instead.
 
-import { ChangeEvent, isEnvelope, readUniqueColumns, TYPES_HEADER } from '@moldau/change-events';
+import {
+  ChangeEvent,
+  isEnvelope,
+  readUniqueColumns,
+  TYPES_HEADER,
+  UNIQUE_HEADER,
+} from '@moldau/change-events';
 import {
   type AllowedPaths,
   boolean,
@@ -21,6 +27,7 @@ import {
   RecordError,
   type SinkRecord,
 } from '@moldau/connect/toolkit';
+import { SchemaCache } from '@moldau/schemas/codec/schema-cache';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { rejectAppendedRows } from './appended-rows.ts';
 import { type Change, type ReplicaEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
@@ -109,7 +116,10 @@ const CONFIG_DEF = {
     'the time zone of timestamp columns and of times without a zone; UTC by default',
   ),
   'database.time_zone': timeZoneConfig('the former name of use.time.zone'),
-  'batch.size': integer('maximum number of records in one transaction', { default: 500, min: 1 }),
+  'batch.size': integer('maximum number of records in one write. Default for a replica: 5000', {
+    default: 500,
+    min: 1,
+  }),
   'flush.max.retries': optional(
     integer(
       'maximum number of retries after a database failure, before the task fails; unlimited by default',
@@ -122,6 +132,9 @@ type DebeziumConfig = ParsedConfig<typeof CONFIG_DEF>;
 
 const PLACEHOLDER = /\$\{(?:topic|source\.(\w+))\}/g;
 const NAMING_HINT = 'To use the name of the source table, set "collection.name.format" to ${source.table}.';
+const MAX_CACHED_HEADERS = 1000;
+/** Equal headers share one function, by which event-form.ts compares them. */
+const uniqueReaders = new SchemaCache<ReplicaEvent['readUnique']>(MAX_CACHED_HEADERS);
 
 export const debeziumPostgres = defineSink({
   name: 'debezium-postgres',
@@ -263,6 +276,8 @@ function replicaDefaults(raw: RawConfig): Record<string, string> {
     'delete.enabled': deletes,
     'truncate.enabled': deletes,
     'quote.identifiers': 'true',
+    // PostgreSQL reads all versions of a row that a round has written, and each batch can add one.
+    'batch.size': '5000',
   };
 }
 
@@ -310,7 +325,8 @@ function changeRules(config: DebeziumConfig): ChangeRules {
     keyNames: keyNames(config) ?? [],
     keyNamesConfig: 'primary.key.fields',
     includes: (field, topic) =>
-      (listed.has(field) || listed.has(`${topic}:${field}`)) === (included !== undefined),
+      (listed.size > 0 && (listed.has(field) || listed.has(`${topic}:${field}`))) ===
+      (included !== undefined),
     deletes: config['delete.enabled'],
     overwrites: config['insert.mode'] !== 'insert',
     foldsCase: !config['quote.identifiers'],
@@ -363,7 +379,13 @@ function describeEvent(
       .filter((name) => rules.includes(name, topic) || key.has(foldCase(name, rules)))
       .map((name) => foldCase(name, rules)),
     isCopy: op === 'r',
-    readUnique: () =>
-      readUniqueColumns({ headers })?.map((names) => names.map((name) => foldCase(name, rules))),
+    readUnique: uniqueReaders.get(`${rules.foldsCase} ${headers.text(UNIQUE_HEADER)}`, () =>
+      toGetter(readUniqueColumns({ headers })?.map((names) => names.map((name) => foldCase(name, rules)))),
+    ),
   };
+}
+
+/** A closure within `describeEvent` would keep its record in memory. */
+function toGetter<T>(value: T): () => T {
+  return () => value;
 }

@@ -22,7 +22,7 @@ async function checkMigrations(query: Query, cache: DefinitionCache, statements:
   }
 }
 
-void describe('DefinitionCache', { skip: testDb.skip }, () => {
+void describe('DefinitionCache', { skip: testDb.missing }, () => {
   void test('reuses a definition until the table, a column or a type changes', () =>
     database.use(async (query) => {
       const cache = new DefinitionCache();

@@ -36,7 +36,8 @@ export class DefinitionCache {
     if (cached !== undefined && cached.version === version) return cached.definition;
     this.#tables.delete(table);
     const definition = await readTable(query, table);
-    if (version === undefined || definition === undefined || !isCoveredByVersion(definition)) return definition;
+    if (version === undefined || definition === undefined || !isCoveredByVersion(definition))
+      return definition;
     if (this.#tables.size === MAX_TABLES) this.#tables.clear();
     this.#tables.set(table, { version, definition });
     return definition;

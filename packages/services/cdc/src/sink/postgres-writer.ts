@@ -41,6 +41,7 @@ import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { Change } from './changes.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
+import { DefinitionCache } from './definition-cache.ts';
 import {
   findAddedRows,
   hasCascadingDeletes,
@@ -144,6 +145,7 @@ export class PostgresWriter implements PartitionWriter {
   readonly #keyless = new KeylessEvents();
   readonly #journal: InsertJournal;
   readonly #countPartitions: () => Promise<number>;
+  readonly #definitions = new DefinitionCache();
   readonly #limit = new RequestLimit();
   #start: WriterStart | undefined;
   #position = 0;
@@ -448,7 +450,7 @@ export class PostgresWriter implements PartitionWriter {
       const { table, action } = change;
       let plan = plans.get(table);
       if (plan === undefined) {
-        plan = new TablePlan(await readTable(query, table), this.#options);
+        plan = new TablePlan(await this.#definitions.read(query, table), this.#options);
         if (plan.existing === undefined && creationHint !== undefined)
           throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
         plans.set(table, plan);
@@ -497,7 +499,8 @@ export class PostgresWriter implements PartitionWriter {
     // The writes now hold table locks, so a table definition that is unchanged here cannot change before the
     // commit.
     for (const [table, { existing }] of batch.plans)
-      if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChangedError(table);
+      if (!isDeepStrictEqual(await this.#definitions.read(query, table), existing))
+        throw definitionChangedError(table);
     await this.#followed.finishKeyChanges(query);
     for (const pending of this.#pending)
       if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));

@@ -73,6 +73,13 @@ export interface Row {
   readonly isOrdered: boolean;
 }
 
+interface ColumnOrder {
+  /** In the order of the change. */
+  readonly names: readonly string[];
+  readonly keys: readonly string[];
+  readonly columns: readonly string[];
+}
+
 const NULL: Data = { schema: undefined, value: null };
 const SYSTEM_COLUMNS = new Set(['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid']);
 const GENERATED_ADVICE = {
@@ -100,6 +107,8 @@ export class TablePlan {
   /** The table's definition in the catalog. Undefined if the table does not exist. */
   readonly existing: TableDefinition | undefined;
   readonly #options: RowOptions;
+  /** The last row's columns, which the next row usually shares. */
+  #order: ColumnOrder | undefined;
 
   constructor(existing: TableDefinition | undefined, options: RowOptions) {
     this.existing = existing;
@@ -137,8 +146,9 @@ export class TablePlan {
         added.set(name, column);
       }
     const findColumn = (name: string): Column | undefined => this.#column(name) ?? added.get(name);
-    const keys = [...key.keys()].sort();
-    const columns = [...keys, ...[...fields.keys()].filter((name) => findColumn(name) !== undefined).sort()];
+    const names = [...key.keys()];
+    for (const name of fields.keys()) if (findColumn(name) !== undefined) names.push(name);
+    const { keys, columns } = this.#sortColumns(names, key.size);
     const values = columns.map((name) => {
       const data = key.get(name) ?? fields.get(name)!;
       const column = findColumn(name)!;
@@ -162,6 +172,14 @@ export class TablePlan {
       this.#planNullable(change);
     const isOrdered = bySpelling || keys.some((name) => !isComparable(findColumn(name)!));
     return { table, action, columns, keyCount: keys.length, values, identity, isOrdered };
+  }
+
+  #sortColumns(names: readonly string[], keyCount: number): ColumnOrder {
+    const last = this.#order;
+    const isSame = last?.keys.length === keyCount && last.names.length === names.length;
+    if (isSame && names.every((name, index) => name === last.names[index])) return last;
+    const keys = names.slice(0, keyCount).sort();
+    return (this.#order = { names, keys, columns: [...keys, ...names.slice(keyCount).sort()] });
   }
 
   /** A replica computes its generated columns itself. */
@@ -277,9 +295,19 @@ export function groupRows(
   const groupByShape = new Map<string, number>();
   /** For each primary key, the index of the group with its latest change. */
   const groupByKey = new Map<string, number>();
+  let previous: Row | undefined;
+  let shape = '';
   for (const row of rows) {
     if (row.action === 'truncate') groupByShape.clear();
-    const shape = `${row.table}\0${row.action}\0${row.keyCount}\0${row.columns.join('\0')}`;
+    const { table, action, keyCount, columns } = row;
+    if (
+      columns !== previous?.columns ||
+      table !== previous.table ||
+      action !== previous.action ||
+      keyCount !== previous.keyCount
+    )
+      shape = `${table}\0${action}\0${keyCount}\0${columns.join('\0')}`;
+    previous = row;
     let group = groupByShape.get(shape);
     if ((row.isOrdered || orderedTables.has(row.table)) && group !== groups.length - 1) group = undefined;
     const earlier = row.identity === undefined ? undefined : groupByKey.get(row.identity);

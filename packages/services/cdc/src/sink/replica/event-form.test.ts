@@ -24,7 +24,8 @@ function write(lsn: number, change: Partial<Change> = {}, event: Partial<Replica
   };
 }
 
-const listKept = (changes: readonly Change[]) => omitRepeatedForms(changes).map(({ event }) => event!.position.lsn);
+const listKept = (changes: readonly Change[]) =>
+  omitRepeatedForms(changes).map(({ event }) => event!.position.lsn);
 
 void test('keeps the first and the last change of each run with one form and rising positions', () => {
   assert.deepEqual(listKept([1, 2, 3, 4].map((lsn) => write(lsn))), [1, 4]);
@@ -49,7 +50,10 @@ void test('tells forms apart by everything that can change a shape', () => {
     write(2, {}, { columns: ['name', 'id'] }),
     write(2, {}, { readUnique: () => [['name']] }),
   ];
-  assert.deepEqual(others.filter((other) => hasSameForm(write(1), other)), []);
+  assert.deepEqual(
+    others.filter((other) => hasSameForm(write(1), other)),
+    [],
+  );
   const undeclared = write(1, {}, { columns: ['id', 'note'] });
   assert.ok(!hasSameForm(undeclared, undeclared));
 });

@@ -53,7 +53,8 @@ function hasSameKeyTypes(a: Change['key'], b: Change['key']): boolean {
     if (names.next().value !== name) return false;
     const other = b.get(name)!;
     if (schema !== other.schema) return false;
-    if (schema === undefined && (typeof value === 'object' || typeof value !== typeof other.value)) return false;
+    if (schema === undefined && (typeof value === 'object' || typeof value !== typeof other.value))
+      return false;
   }
   return true;
 }

@@ -20,6 +20,7 @@ import { quoteTable, readTable, runDdl } from '../table-definition.ts';
 import { adoptKey } from './adopt-key.ts';
 import { applyMigration } from './apply-migration.ts';
 import { swapEnumNames } from './enum-names.ts';
+import { hasSameForm, isCurrentForm, omitRepeatedForms } from './event-form.ts';
 import {
   advanceShape,
   createSourceShape,
@@ -54,6 +55,8 @@ export class FollowedTables {
   /** The tables of the current batch. */
   readonly #tables = new Map<string, Following>();
   readonly #types = new Map<string, SourceTypes>();
+  /** The last change of the batch whose fields fit, as those of its form then do. */
+  #fitting: { readonly change: Change; readonly cleared: readonly string[] } | undefined;
   #isKnownToExist = false;
 
   constructor(options: FollowedTablesOptions) {
@@ -65,6 +68,7 @@ export class FollowedTables {
   async follow(query: Query, changes: readonly Change[], round: RoundTransaction): Promise<void> {
     this.#tables.clear();
     this.#types.clear();
+    this.#fitting = undefined;
     if (!(this.#isKnownToExist ||= await ownTableExists(query, this.#shapes))) {
       if (changes.every(({ event }) => event === undefined)) return;
       await runDdl(
@@ -103,9 +107,22 @@ export class FollowedTables {
     // The write under the new key replaces the same row, and can have been first.
     if (followed === undefined)
       return change.formerKey === 'reencoded' || change.formerKey === 'replaced' ? undefined : change;
-    const fitted = fitToShape(followed.shape, change);
+    const fitted = this.#fitToShape(followed.shape, change);
     if (fitted?.cleared === undefined || followed.formerKeys.length === 0) return fitted;
     return { ...fitted, cleared: [...fitted.cleared, FORMER_KEY_COLUMN] };
+  }
+
+  #fitToShape(shape: SourceShape, change: Change): Change | undefined {
+    if (this.#fitting !== undefined && hasSameForm(this.#fitting.change, change))
+      return { ...change, cleared: this.#fitting.cleared };
+    const fitted = fitToShape(shape, change);
+    if (
+      fitted?.cleared !== undefined &&
+      fitted.fields.size === change.fields.size &&
+      isCurrentForm(shape, change)
+    )
+      this.#fitting = { change, cleared: fitted.cleared };
+    return fitted;
   }
 
   /** Call it before the writes, with the batch's original changes. */
@@ -152,7 +169,7 @@ export class FollowedTables {
       if ((await readTable(query, table))?.columns.has(FORMER_KEY_COLUMN) !== true) stored.formerKeys = [];
     let isRetyped = false;
     const session = { query, defineTypes: (statements: string[]) => round.defineTypes(query, statements) };
-    for (const change of changes) {
+    for (const change of omitRepeatedForms(changes)) {
       const { event } = change;
       if (event === undefined || change.formerKey !== undefined) continue;
       if (stored.state === 'new') {
