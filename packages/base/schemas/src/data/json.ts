@@ -1,6 +1,6 @@
-// Parses JSON without altering numbers. One scan checks the size limits, and finds the numbers that JSON.parse
-// would alter. JSON.parse is several times faster than the lossless parser, so it reads a text with few such
-// numbers too. Each of them is first replaced with a placeholder:
+// Parses JSON without altering numbers. One scan checks the size limits, and finds the numbers that
+// JSON.parse would alter. JSON.parse is several times faster than the lossless parser, so it reads a text
+// with few such numbers too. Each of them is first replaced with a placeholder:
 //
 //     {"ts_ns":1767225600000000000,"price":1.50}    ->    {"ts_ns":1e20,"price":2e20}
 //

@@ -11,8 +11,8 @@ const MAX_TABLES = 100;
 const FIRST_USER_OID = 16_384;
 
 /**
- * One transaction can update a row twice, which changes only its `ctid`. The definition of a partitioned table
- * depends on its partitions, so it has no version.
+ * One transaction can update a row twice, which changes only its `ctid`. The definition of a partitioned
+ * table depends on its partitions, so it has no version.
  */
 const VERSION_QUERY = `
 select concat_ws(' ', c.oid, c.xmin, c.ctid, relhastriggers, relhasrules, ${isClusterTableSql('c.relnamespace', 'c.relowner')},
