@@ -54,6 +54,7 @@ const MAX_COMMIT_PARTITIONS = 1000;
 /** The lowest value of offsets.retention.minutes. */
 const MIN_RETENTION_MS = 60_000;
 const START_TIME = /\bmoldau\.started=(\d+)/;
+const DIFFERS_SINCE = /\bmoldau\.differs=(\d+)/;
 
 export class OffsetCommitter {
   readonly #options: OffsetCommitterOptions;
@@ -65,6 +66,8 @@ export class OffsetCommitter {
   readonly #unstarted = new Set<string>();
   /** The part of a commit's metadata that START_TIME matches, by partition. */
   readonly #startTimes = new Map<string, string>();
+  /** The same for DIFFERS_SINCE. */
+  readonly #differences = new Map<string, string>();
   readonly #createdAt: number;
   #hasRestored = false;
   /** Whether the task has restored an offset, and has not yet ruled out a reset. */
@@ -88,6 +91,23 @@ export class OffsetCommitter {
     const nowMs = Math.floor(this.#options.clock.now());
     const match = START_TIME.exec(place.offset === 0 ? `moldau.started=${nowMs}` : metadata);
     this.#startTimes.set(partitionKey(place), match?.[0] ?? '');
+    return match === null ? undefined : Number(match[1]);
+  }
+
+  /**
+   * Returns since when the destination has differed from a partition, if it has. Its later commits keep that
+   * time, until the sink is reset.
+   */
+  trackDifference(
+    place: TopicPartition & { readonly offset: number },
+    metadata: string,
+    differsNow: boolean,
+  ): number | undefined {
+    const key = partitionKey(place);
+    const now = differsNow ? `moldau.differs=${Math.floor(this.#options.clock.now())}` : '';
+    const match = place.offset === 0 ? null : DIFFERS_SINCE.exec(`${metadata} ${now}`);
+    if (match === null) this.#differences.delete(key);
+    else this.#differences.set(key, match[0]);
     return match === null ? undefined : Number(match[1]);
   }
 
@@ -136,6 +156,7 @@ export class OffsetCommitter {
       metadata: [
         prefix,
         this.#startTimes.get(partitionKey({ topic, partition })),
+        this.#differences.get(partitionKey({ topic, partition })),
         this.#options.refills?.commitMetadata({ topic, partition }),
         toCommitMetadata(position),
       ]
