@@ -159,11 +159,9 @@ export const CASES: CaseTable = {
     await f.start(WITH_SCHEMAS);
     const replica = await f.replicate('select', ['users', 'teams'], { 'schema.evolution': 'full' });
     const compare = async (name: string): Promise<void> => {
-      const [source] = await f.sql('select enum_range(null::"Plan")::text[] as labels');
-      const labels = `'{${source!.labels.join()}}'::"Plan"[]`;
-      const query = `select array(select label::text from unnest(${labels}) label order by label) as labels,
-        array(select row(u, t)::text from users u join teams t on plan = any(plans) and plans <@ ${labels}
-          order by plan) as rows`;
+      const query = `select enum_range(null::"Plan")::text[] as labels,
+        array(select typname::text from pg_type where typtype = 'e') as enums,
+        array(select row(u, t)::text from users u join teams t on plan = any(plans) order by plan) as rows`;
       const expected = await f.sql(query);
       await eventually(
         async () => assert.deepEqual(await f.postgres.sql(query, `${f.name}_copy`), expected, name),

@@ -62,6 +62,7 @@ export async function openSink(
   return {
     logged,
     produced,
+    transaction: sink.transaction,
     resetOffsets: async (partitions, ownership = { claim: () => undefined, verify: async () => {} }) =>
       definition.resetOffsets?.(context, partitions, () => ownership),
     openPartition: async (...args) => commitEachCall(await sink.openPartition(...args), sink.transaction),

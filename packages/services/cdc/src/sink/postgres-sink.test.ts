@@ -134,7 +134,7 @@ describe('a PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.equal(await select(`select rolcreatedb from pg_roles where rolname = '${user}'`), 'false');
     assert.equal(
       await select('select (pg_typeof(a), pg_typeof(b), pg_typeof(c), pg_typeof(d)) from owned'),
-      '(text,text,mood_2,code)',
+      '(text,text,mood_moldau_2,code)',
     );
   });
 

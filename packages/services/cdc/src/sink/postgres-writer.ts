@@ -42,6 +42,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import type { Change } from './changes.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 import { DefinitionCache } from './definition-cache.ts';
+import { ExactEnums } from './enums/exact-enums.ts';
 import {
   findAddedRows,
   hasCascadingDeletes,
@@ -112,6 +113,7 @@ export interface WriterContext extends Pick<SinkContext<never>, 'clock' | 'count
   readonly keylessTables: Map<PartitionWriter, SetAsideTable>;
   /** The offset of the partition that has started last. */
   ownedOffset?: OffsetRow;
+  enums?: ExactEnums;
 }
 
 interface Pending {
@@ -171,6 +173,7 @@ export class PostgresWriter implements PartitionWriter {
         .map(unqualified)
         .flatMap((name) => [name, `${name}_inserts`, `${name}_shapes`, `${name}_waiting`]),
     );
+    if (options.followsSource) context.enums ??= new ExactEnums({ ...context, ...options });
     this.#context = context;
     this.#transactions = context.round ?? options.database;
     this.#countPartitions = () => countPartitions(partition.topic);
@@ -521,6 +524,8 @@ export class PostgresWriter implements PartitionWriter {
       round!.addFinalStep('waiting rows', (isComplete) => waiting!.settle(round!, isComplete));
     this.#context.typeWarnings.observe(batch.plans);
     this.#context.required?.observe(batch.plans);
+    const hasCopies = this.#pending.some(({ change }) => change.event?.isCopy);
+    this.#context.enums?.observe(round!, batch.plans, hasCopies);
     // The delete of a former key has no plan, but can remove the last null of a column too.
     for (const { change } of this.#pending)
       if (!batch.plans.has(change.table)) this.#context.required?.wake(change.table);

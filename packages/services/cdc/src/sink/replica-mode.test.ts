@@ -296,7 +296,7 @@ describe('a replica', { skip: testDb.missing }, () => {
     assert.equal(await describeColumn('shirts'), 'size {xs,m,l}');
     await follow('hats', typed(1, size('s l'), 's'), typed(2, size('l s', 2), 'l'));
     assert.equal(await describeColumn('hats'), 'size {l,s}');
-    assert.equal(await describeColumn('shirts'), 'size_2 {xs,m,l}');
+    assert.equal(await describeColumn('shirts'), 'size_moldau_2 {xs,m,l}');
     await follow('shirts', typed(4, size('l m s', 2), 's'));
     assert.equal(await describeColumn('shirts'), 'size {l,m,s,xs}');
   });

@@ -5,8 +5,8 @@
 //     any other type or a collation   the one of that name
 //
 // PostgreSQL cannot reorder the labels of an enum, and other tables can still need the former order. If the
-// order of `mood` contradicts the source's, the sink therefore uses `mood_2`. A migration then swaps the two
-// names (see enum-names.ts).
+// order of `mood` contradicts the source's, the sink therefore uses `mood_moldau_2`. A migration then swaps
+// the two names (see enum-names.ts), and a complete round drops the former enum (see ../enums/).
 //
 // Invariants:
 // - A name from a record is only a query parameter. PostgreSQL itself spells the type for the DDL.
@@ -19,7 +19,7 @@ import type { Query } from '../../database/postgres-database.ts';
 import type { Change } from '../changes.ts';
 import { toNewColumn } from '../column-types.ts';
 import { type Column, quoteTable } from '../table-definition.ts';
-import { hasSameOrder } from './enum-labels.ts';
+import { hasSameOrder, toVersionPrefix } from './enum-labels.ts';
 import { toColumnType } from './type-changes.ts';
 
 type Spelling = Pick<Column, 'cast' | 'declared' | 'enum'>;
@@ -55,7 +55,7 @@ select format('%I.%I', nspname, name) as type, t.oid is null or pg_has_role(typo
   array(select enumlabel::text from pg_enum where enumtypid = t.oid order by enumsortorder) as labels,
   t.oid is null as "isMissing"
 from ${HOME} cross join generate_series(1, ${MAX_ENUM_VERSIONS}) version
-  cross join lateral (select (case version when 1 then $3 else left($3, 55) || '_' || version end)::name as name) n
+  cross join lateral (select (case version when 1 then $3 else $5::text || version end)::name as name) n
   left join pg_type t on typnamespace = home.oid and typname = name
 where (typtype = 'e' and ${isTrusted('typowner')})
   or (t.oid is null and has_schema_privilege(home.oid, 'create') and name <> all($4::name[]))
@@ -156,7 +156,12 @@ async function findEnum(query: Query, table: string, type: SourceType): Promise<
   const { name, labels = [], isArray } = type;
   // A table is also a type, so an enum must leave the names of this table and of the sink's own tables free.
   const reserved = [table.split('.').at(-1), ...(SINK_TABLES.test(name) ? [name] : [])];
-  const { rows } = await query<NonNullable<Column['enum']>>(ENUMS_QUERY, [...toHome(table), name, reserved]);
+  const { rows } = await query<NonNullable<Column['enum']>>(ENUMS_QUERY, [
+    ...toHome(table),
+    name,
+    reserved,
+    toVersionPrefix(name),
+  ]);
   const found = rows.find(
     (each) =>
       hasSameOrder(each.labels, labels) && (each.isOwned || new Set(labels).isSubsetOf(new Set(each.labels))),

@@ -1,10 +1,13 @@
 // Builds the statements that give an enum of a replica the labels of its source. It does no I/O.
 //
 // Invariants:
-// - A label is never removed or renamed, because an earlier event of another partition can still have it.
-// - Each statement can run twice, and beside the same statement of another writer.
+// - They remove no label, because an earlier event of another partition can still have it. See ../enums/.
+// - Each statement can run twice, and beside the same statement of another sink.
 
 import type { EnumType } from '../table-definition.ts';
+
+/** Leaves room for the suffix in a name of 63 bytes. */
+const MAX_PREFIX_BYTES = 52;
 
 /**
  * Returns no statement if the enum is complete. A transaction cannot use the labels that it has added to an
@@ -46,7 +49,14 @@ export function hasSameOrder(a: readonly string[], b: readonly string[]): boolea
   return keepCommon(a) === keepCommon(b);
 }
 
+/** Returns the start of the names of the enums that the sink creates beside the one with this name. */
+export function toVersionPrefix(name: string): string {
+  const characters = Array.from(name);
+  while (Buffer.byteLength(characters.join('')) > MAX_PREFIX_BYTES) characters.pop();
+  return `${characters.join('')}_moldau_`;
+}
+
 /** Unlike a plain literal, it does not depend on the destination's standard_conforming_strings. */
-function toEscapeString(text: string): string {
+export function toEscapeString(text: string): string {
   return `E'${text.replaceAll(/['\\]/g, '$&$&')}'`;
 }

@@ -13,6 +13,7 @@ import type { Logger } from '@moldau/client';
 import type { Change } from '../changes.ts';
 import type { TimeZone } from '../column-values.ts';
 import type { Query } from '../../database/postgres-database.ts';
+import { renameLabels } from '../enums/rename-labels.ts';
 import { enterReplicaMode } from '../replica-mode.ts';
 import { ownTableExists } from '../../database/trusted-owners.ts';
 import type { RoundTransaction } from '../round/round-transaction.ts';
@@ -199,7 +200,13 @@ export class FollowedTables {
       };
       logger.info({ event: 'sink.table_migrated', table, ...fields }, 'following a migration of the source');
       await new WaitingRows(this.#options).migrate(query, table, migration);
-      stored.formerKeys = await applyMigration(session, change, migration, stored.formerKeys);
+      const remaining = await renameLabels({ ...this.#options, query, round }, change, stored.shape, retyped);
+      stored.formerKeys = await applyMigration(
+        session,
+        change,
+        { ...migration, retyped: remaining },
+        stored.formerKeys,
+      );
       isRetyped ||= retyped.length > 0;
     }
     if (isRetyped && stored.state === 'following') {

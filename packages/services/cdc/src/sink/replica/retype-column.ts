@@ -39,6 +39,7 @@ export async function retypeColumn(
   if (failure === undefined) return;
   // A view can depend on the column, which is then widened only when a value needs it.
   if (isSameFamily && isBuiltIn && (failure === 'definition' || primaryKey.includes(name))) return;
+  if (isEnumChange(current, target) && (await changeEnum(query, change.table, name, current, target))) return;
   await dropConstraints(query, change.table, name, ['c', 'f']);
   await query(`${alter} drop identity if exists; ${alter} drop default`);
   try {
@@ -48,6 +49,51 @@ export async function retypeColumn(
     if (keepsValues || primaryKey.includes(name)) return;
     await query(`${alter} drop not null; ${retype} using null`);
   }
+}
+
+/** Drizzle replaces an enum by way of `text`. */
+function isEnumChange(from: Column, to: Column): boolean {
+  const both = [from, to];
+  return (
+    from.array === to.array &&
+    both.some((each) => each.enum) &&
+    both.every((each) => each.enum || each.name === 'text')
+  );
+}
+
+/**
+ * Converts the column together with its default. If a view or that default prevents it, a column keeps its
+ * enum, which gains the new labels. Returns false if the caller must convert it.
+ */
+async function changeEnum(
+  query: Query,
+  table: string,
+  name: string,
+  from: Column,
+  to: Column,
+): Promise<boolean> {
+  const { rows } = await query<{ hasView: boolean; value: string | null }>(
+    `select pg_get_expr(adbin, adrelid) as value, exists (select from pg_depend
+       where (classid, refobjid, refobjsubid) = ('pg_rewrite'::regclass, attrelid, attnum)) as "hasView"
+     from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
+     where attrelid = $1::regclass and attname = $2`,
+    [quoteTable(table), name],
+  );
+  const { hasView, value } = rows[0]!;
+  if (hasView) return Boolean(from.enum);
+  if (value === null) return false;
+  const column = quoteIdentifier(name);
+  const alter = `alter table ${quoteTable(table)} alter ${column}`;
+  const [former, cast] = [from, to].map((each) => `::${each.enum?.type ?? 'text'}`);
+  await query('savepoint move');
+  await dropConstraints(query, table, name, ['c', 'f']);
+  const failure = await attempt(
+    query,
+    `${alter} drop default; ${alter} type ${toDefinition(to)} using ${column}::text::${to.declared};
+     ${alter} set default ${value.replaceAll(former!, () => cast!)}`,
+  );
+  await query(failure === undefined ? 'release move' : 'rollback to move; release move');
+  return failure === undefined || Boolean(from.enum && to.enum);
 }
 
 /** Returns false if the replica's owner has already made the migration. */

@@ -16,12 +16,14 @@ import type { Change, ReplicaEvent } from '../changes.ts';
 import { familyOf, newColumn } from '../column-types.ts';
 import { gainsLabels, isRetyped, keepsValues, survivesRetype } from './type-changes.ts';
 
-interface ShapeColumn {
+export interface ShapeColumn {
   name: string;
   /** Absent while all values were null. Its position can be before that of the table for the same reason. */
   type?: { readonly family: string; readonly position: EventPosition };
   /** Present if the source declares its types. It has precedence over `type`. */
   declared?: { readonly type: SourceType; readonly position: EventPosition };
+  /** All labels of the replica's enum before and after its last rename. */
+  renamedLabels?: { readonly from: readonly string[]; readonly to: readonly string[] } | undefined;
 }
 
 /** The sink stores this, so a new field must be optional. */
@@ -95,7 +97,7 @@ export function advanceShape(shape: SourceShape, change: Change, event: ReplicaE
   if (isLatest) Object.assign(shape, { position: event.position, key, keySignature, unique });
   if (isLatest) shape.keyTypes = describeKeyTypes(key, change.types);
   const inferred = setTypes(shape, change, event.position);
-  const { retyped, optional } = setDeclaredTypes(shape, change, event.position);
+  const { retyped, optional } = setDeclaredTypes(shape, change, event);
   retyped.push(...inferred);
   const dropped = event.isCopy ? namesOf(shape.retired).filter((name) => !event.columns.includes(name)) : [];
   if (dropped.length > 0) shape.retired = shape.retired.filter(({ name }) => !dropped.includes(name));
@@ -121,7 +123,7 @@ export function fitToShape(shape: SourceShape, change: Change): Change | undefin
     const data = sentName === undefined ? undefined : change.fields.get(sentName);
     if (sentName === undefined || (data && !isCurrent(data, change.types?.get(sentName), column)))
       cleared.push(name);
-    else if (data !== undefined) fields.set(name, data);
+    else if (data !== undefined) fields.set(name, toCurrentLabels(data, change.types?.get(sentName), column));
   }
   return { ...change, fields, cleared };
 }
@@ -153,6 +155,20 @@ function isCurrent(data: Data, sent: SourceType | undefined, { type, declared }:
   return family === undefined || family === type?.family;
 }
 
+/** The source reads the labels later than the row, so a header can have the new name of an old value. */
+function toCurrentLabels(data: Data, sent: SourceType | undefined, column: ShapeColumn): Data {
+  const { renamedLabels: renamed, declared } = column;
+  if (renamed === undefined || sent?.labels === undefined || sent.oid !== declared?.type.oid) return data;
+  const { labels } = sent;
+  const isFormer = areEqual(labels, renamed.from);
+  const translate = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(translate);
+    if (typeof value !== 'string' || (!isFormer && labels.includes(value))) return value;
+    return renamed.to[renamed.from.indexOf(value)] ?? value;
+  };
+  return { ...data, value: translate(data.value) as Data['value'] };
+}
+
 function hasOtherKeyTypes({ keyTypes }: SourceShape, { key, types }: Change): boolean {
   return keyTypes !== undefined && (describeKeyTypes(key.keys(), types) ?? keyTypes) !== keyTypes;
 }
@@ -160,7 +176,7 @@ function hasOtherKeyTypes({ keyTypes }: SourceShape, { key, types }: Change): bo
 function setDeclaredTypes(
   shape: SourceShape,
   { key, fields, types }: Change,
-  position: EventPosition,
+  { position, isCopy }: ReplicaEvent,
 ): { retyped: Retype[]; optional: string[] } {
   const retyped: Retype[] = [];
   const optional: string[] = [];
@@ -168,12 +184,26 @@ function setDeclaredTypes(
     const { name, declared } = column;
     const type = key.has(name) || fields.has(name) ? types?.get(name) : undefined;
     if (type === undefined || (declared !== undefined && isBefore(position, declared.position))) continue;
+    const { from } = (type.oid === declared?.type.oid && column.renamedLabels) || {};
+    // The source notices a rename for each table separately. It copies the table if the rename is undone.
+    if (from && !isCopy && areEqual(from, type.labels ?? [])) continue;
     column.declared = { type, position };
     if (declared === undefined || declared.type === type) continue;
     const { oid, labels, isRequired } = declared.type;
     // An enum never loses a label. A copy that began before the label was added does not know it.
     if (labels && type.labels && oid === type.oid && labels.length > type.labels.length)
       column.declared = { type: { ...type, labels }, position };
+    const kept = column.declared.type.labels ?? [];
+    const renamedTo = column.renamedLabels?.to;
+    if (
+      renamedTo &&
+      (!from ||
+        !areEqual(
+          renamedTo,
+          kept.filter((label) => renamedTo.includes(label)),
+        ))
+    )
+      column.renamedLabels = undefined;
     if (isRetyped(declared.type, type) || gainsLabels(declared.type, type))
       retyped.push({ name, formerType: declared.type, keepsValues: keepsValues(declared.type, type) });
     if (isRequired && !type.isRequired) optional.push(name);

@@ -14,6 +14,8 @@ const MAX_LISTED_COLUMNS = 10;
 
 /** The writers of all partitions use one instance. */
 export class TypeWarnings {
+  /** What keeps an enum from having exactly the labels of its source, by its name. */
+  readonly enums = new Map<string, string>();
   readonly #logger: Logger;
   readonly #tables = new Map<string, readonly string[]>();
 
@@ -23,11 +25,18 @@ export class TypeWarnings {
 
   get warning(): string | undefined {
     const columns = [...this.#tables.values()].flat().slice(0, MAX_LISTED_COLUMNS);
-    if (columns.length === 0) return undefined;
-    return (
-      `Some columns have all values of their source, but can sort differently: ${columns.join('; ')}. ` +
-      'Alter these columns, after creating any missing type, extension or collation.'
-    );
+    const sentences = [...this.enums]
+      .slice(0, MAX_LISTED_COLUMNS)
+      .map(
+        ([name, reason]) =>
+          `The sink cannot give the enum ${name} the exact labels of its source: ${reason}.`,
+      );
+    if (columns.length > 0)
+      sentences.push(
+        `Some columns have all values of their source, but can sort differently: ${columns.join('; ')}.`,
+        'Alter these columns, after creating any missing type, extension or collation.',
+      );
+    return sentences.join(' ') || undefined;
   }
 
   /** Call it with the tables of each batch. */

@@ -52,6 +52,9 @@ export class RoundTransaction implements SharedTransaction {
   readonly #turn = new Mutex();
   readonly #steps = new Mutex();
   readonly #finalSteps = new Map<string, FinalStep>();
+  /** The enums whose labels the transaction has renamed, and whether the next attempt must do without. */
+  readonly #lockedEnums = new Set<string>();
+  #avoidsRenames = false;
   #onCommitted: (() => void)[] = [];
   #offsets: DeferredOffsets;
   #open: OpenTransaction | undefined;
@@ -120,8 +123,23 @@ export class RoundTransaction implements SharedTransaction {
    * Enums are renamed only in a final step, so both connections know the same names.
    */
   async defineTypes(query: Query, statements: Iterable<string>): Promise<void> {
-    await this.#database.use((own) => runDdl(own, [...statements].join('; ')));
+    const text = [...statements].join('; ');
+    const locked = this.#lockedEnums.values().find((type) => text.includes(`alter type ${type} `));
+    if (locked !== undefined) {
+      this.#avoidsRenames = true;
+      throw (this.#failure = new RewindError(`The enum ${locked} needs a new label after a rename.`));
+    }
+    await this.#database.use((own) => runDdl(own, text));
     await query(REFRESH_CATALOG);
+  }
+
+  /**
+   * Returns whether a step may rename labels of the enum. `defineTypes` would then wait for this transaction,
+   * so it fails the round instead, and the next attempt gets false.
+   */
+  lockLabels(type: string): boolean {
+    if (!this.#avoidsRenames) this.#lockedEnums.add(type);
+    return !this.#avoidsRenames;
   }
 
   /** Runs `step` before the commit, in place of an earlier one with that name. */
@@ -166,6 +184,8 @@ export class RoundTransaction implements SharedTransaction {
     this.#offsets.state = outcome;
     this.#offsets = new DeferredOffsets(this.#offsetsTable);
     this.#finalSteps.clear();
+    this.#lockedEnums.clear();
+    if (outcome === 'committed') this.#avoidsRenames = false;
     this.#onCommitted = [];
     this.#failure = undefined;
   }
