@@ -140,9 +140,13 @@ export async function openReplica(context: CopyContext): Promise<TableCopy> {
     async findDifference(table) {
       const describe = async (sql: Fixture['sql']): Promise<Set<string>> => {
         const rows = await sql(`select to_jsonb(t)::text as row from ${table} t`);
+        const enums = await sql(`select typname || array(select enumlabel from pg_enum where enumtypid = t.oid
+          order by enumsortorder)::text as row from pg_type t where starts_with(typname, '${table}_state')`);
         // No event shows the migration of an empty table.
         return new Set(
-          rows.length === 0 ? [] : [...(await describeBehavior(sql, table)), ...rows.map(({ row }) => row)],
+          rows.length === 0
+            ? []
+            : [...(await describeBehavior(sql, table)), ...[...enums, ...rows].map(({ row }) => row)],
         );
       };
       const expected = await describe((text) => f.sql(text));

@@ -524,8 +524,10 @@ export class PostgresWriter implements PartitionWriter {
       round!.addFinalStep('waiting rows', (isComplete) => waiting!.settle(round!, isComplete));
     this.#context.typeWarnings.observe(batch.plans);
     this.#context.required?.observe(batch.plans);
-    const hasCopies = this.#pending.some(({ change }) => change.event?.isCopy);
-    this.#context.enums?.observe(round!, batch.plans, hasCopies);
+    const reloads = this.#pending.some(
+      ({ change }) => change.action === 'truncate' || change.event?.isCopy === true,
+    );
+    this.#context.enums?.observe(round!, batch.plans, reloads);
     // The delete of a former key has no plan, but can remove the last null of a column too.
     for (const { change } of this.#pending)
       if (!batch.plans.has(change.table)) this.#context.required?.wake(change.table);

@@ -117,7 +117,7 @@ describe('the enums of a replica', { skip: testDb.missing }, () => {
     await round(['users', 1, 'a', '1 a b c'], ['teams', 1, ['a'], '1 a b c']);
     await round(['users', 2, 'c', '2 b c'], ['teams', 1, ['b'], '2 b c']);
     assert.match(sink.findWarning!()!, /enum plan .* a row of users has a former label/);
-    await write(['users', 1, 'b', '2 b c', 'r']);
+    await write(['users', 1, 'b', '2 b c']);
     await commit(false);
     assert.equal(await listEnums(), 'plan{a,b,c}');
     await round(['users', 2, 'c', '2 b c']);

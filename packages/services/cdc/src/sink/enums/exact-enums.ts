@@ -37,7 +37,9 @@ interface Version {
   readonly labels: readonly string[];
 }
 
-/** An attempt can scan tables. A copy or another list of labels ends the wait. */
+/** The last rows with a former label usually change within a few rounds. */
+const QUICK_RETRIES = 10;
+/** An attempt can scan tables. A copy, a truncate or another list of labels ends the wait. */
 const RETRY_MS = 60_000;
 /** An attempt that has failed can have locked and rewritten tables. */
 const RETRY_REWRITE_MS = 3_600_000;
@@ -54,24 +56,28 @@ export class ExactEnums {
   readonly #options: ExactEnumsOptions;
   /** A column of each enum that differs, by the name of its source. */
   readonly #due = new Map<string, { readonly table: string; readonly column: string }>();
-  readonly #retryAtMs = new Map<string, number>();
+  readonly #retries = new Map<string, { readonly failures: number; readonly atMs: number }>();
   readonly #declared = new Map<string, SourceType['labels']>();
 
   constructor(options: ExactEnumsOptions) {
     this.#options = options;
   }
 
-  /** Call it with the tables of each batch. */
-  observe(round: RoundTransaction, plans: ReadonlyMap<string, TablePlan>, hasCopies: boolean): void {
+  /**
+   * Call it with the tables of each batch.
+   *
+   * @param reloads whether the batch has a copied row or a truncate
+   */
+  observe(round: RoundTransaction, plans: ReadonlyMap<string, TablePlan>, reloads: boolean): void {
     for (const [table, { existing, declared }] of plans)
       for (const [column, { name, labels }] of declared.types ?? []) {
         const { enum: used, ownName = '' } = (labels && existing?.columns.get(column)) ?? {};
         if (!used?.isOwned || (ownName !== name && !ownName.startsWith(toVersionPrefix(name)))) continue;
-        const retryAtMs = this.#retryAtMs.get(name);
-        if (retryAtMs === undefined && ownName === name && isDeepStrictEqual(used.labels, labels)) continue;
+        const retry = this.#retries.get(name);
+        if (retry === undefined && ownName === name && isDeepStrictEqual(used.labels, labels)) continue;
         const key = `${table} ${column}`;
-        const isNews = hasCopies || !isDeepStrictEqual(this.#declared.get(key), labels);
-        if (!isNews && this.#options.clock.monotonic() < (retryAtMs ?? 0)) continue;
+        const isNews = reloads || !isDeepStrictEqual(this.#declared.get(key), labels);
+        if (!isNews && this.#options.clock.monotonic() < (retry?.atMs ?? 0)) continue;
         if (this.#declared.size === MAX_ENUMS) this.#declared.clear();
         this.#declared.set(key, labels);
         if (this.#due.size < MAX_ENUMS) this.#due.set(name, { table, column });
@@ -85,7 +91,7 @@ export class ExactEnums {
   async #settleAll(query: Query, round: RoundTransaction): Promise<void> {
     for (const [name, { table, column }] of this.#due) {
       let reason: string | undefined;
-      let delayMs = RETRY_MS;
+      let delayMs: number | undefined;
       await query('begin');
       try {
         const used = (await readTable(query, table))?.columns.get(column)?.enum;
@@ -101,12 +107,14 @@ export class ExactEnums {
     }
   }
 
-  #onSettled(name: string, reason: string | undefined, delayMs: number): void {
+  #onSettled(name: string, reason: string | undefined, delayMs?: number): void {
     const { clock, logger, typeWarnings } = this.#options;
     const known = typeWarnings.enums.get(name);
-    for (const state of [this.#due, this.#retryAtMs, typeWarnings.enums]) state.delete(name);
-    if (reason === undefined || this.#retryAtMs.size === MAX_ENUMS) return;
-    this.#retryAtMs.set(name, clock.monotonic() + delayMs);
+    const { failures = 0 } = this.#retries.get(name) ?? {};
+    for (const state of [this.#due, this.#retries, typeWarnings.enums]) state.delete(name);
+    if (reason === undefined || this.#retries.size === MAX_ENUMS) return;
+    const atMs = clock.monotonic() + (delayMs ?? (failures < QUICK_RETRIES ? 0 : RETRY_MS));
+    this.#retries.set(name, { failures: failures + 1, atMs });
     typeWarnings.enums.set(name, reason);
     if (known !== reason)
       logger.warn(

@@ -166,7 +166,7 @@ function toCurrentLabels(data: Data, sent: SourceType | undefined, column: Shape
     if (typeof value !== 'string' || (!isFormer && labels.includes(value))) return value;
     return renamed.to[renamed.from.indexOf(value)] ?? value;
   };
-  return { ...data, value: translate(data.value) as Data['value'] };
+  return { ...data, value: translate(data.value) };
 }
 
 function hasOtherKeyTypes({ keyTypes }: SourceShape, { key, types }: Change): boolean {
