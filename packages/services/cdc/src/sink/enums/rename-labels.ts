@@ -74,7 +74,7 @@ async function rename(
     );
   };
   for (const column of columns) {
-    // The source deletes a former key by its former label. A composite value is text that nobody translates.
+    // The source deletes a former key by its former label. The sink cannot translate a composite.
     if (column.isKey || column.kind === 'c' || column.followed?.content.shape.key.includes(column.name))
       return [];
     if (isInTable(column) && !sharesSource(column) && (await mayHaveRows(query, column))) return [];
