@@ -22,7 +22,7 @@ const listEnums = () =>
     order by enumsortorder)::text, ' ' order by typname) from pg_type t where typtype = 'e'`);
 const listValues = (table: string) => select(`select string_agg(v::text, ' ' order by id) from ${table}`);
 
-/** Starts with a database that has only `schema`. Each event is a batch of its own. */
+/** Starts with a database that has only `schema`. Adjacent events of one table are a batch. */
 async function openReplica(t: TestContext, schema = '') {
   await sql(`drop schema if exists _moldau, public cascade; create schema public; ${schema}`);
   const sink = await openSink({
@@ -36,7 +36,8 @@ async function openReplica(t: TestContext, schema = '') {
   t.mock.method(transaction, 'commit', async () => {});
   let lsn = 0;
   async function write(...events: readonly Event[]): Promise<void> {
-    for (const [table, id, v, type, op = 'u'] of events) {
+    let records: unknown[] = [];
+    for (const [index, [table, id, v, type, op = 'u']] of events.entries()) {
       const writer = await sink.openPartition({ topic: table, partition: 0 }, new AbortController().signal);
       const [oid, ...labels] = type.split(' ');
       const declared = { name: 'plan', oid: Number(oid), labels, ...(Array.isArray(v) && { isArray: true }) };
@@ -46,11 +47,19 @@ async function openReplica(t: TestContext, schema = '') {
       ]);
       const source = { connector: 'postgresql', table, lsn: ++lsn, sequence: `["${lsn}"]` };
       const record = {
-        ...sinkRecord(writer.position, JSON.stringify({ id }), { op, source, ts_ms: 0, after: { id, v } }),
+        ...sinkRecord(writer.position + records.length, JSON.stringify({ id }), {
+          op,
+          source,
+          ts_ms: 0,
+          after: { id, v },
+        }),
         topic: table,
         headers: { has: (name: string) => headers.has(name), text: (name: string) => headers.get(name) },
       };
-      assert.deepEqual(await writeAndFlush(writer, [record as never]), []);
+      records.push(record);
+      if (events[index + 1]?.[0] === table) continue;
+      assert.deepEqual(await writeAndFlush(writer, records as never), []);
+      records = [];
     }
   }
   const round = (...events: readonly Event[]) => write(...events).then(() => commit(true));
@@ -63,7 +72,7 @@ describe('the enums of a replica', { skip: testDb.missing }, () => {
     await round(['users', 1, 'a', '1 a b'], ['teams', 1, ['a', 'b'], '1 a b']);
     await sql("create view free as select * from users where v = 'a'");
     const file = await select("pg_relation_filenode('users')");
-    await write(['users', 2, 'x', '1 x b'], ['teams', 2, ['a'], '1 a b'], ['users', 3, 'a', '1 x b']);
+    await write(['users', 2, 'x', '1 x b'], ['users', 3, 'a', '1 x b'], ['teams', 2, ['a'], '1 a b']);
     assert.equal(await listEnums(), 'plan{a,b}');
     await round();
     assert.deepEqual(

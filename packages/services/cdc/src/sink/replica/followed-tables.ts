@@ -26,6 +26,7 @@ import {
   advanceShape,
   createSourceShape,
   fitToShape,
+  hasFormerLabel,
   listDeclaredTypes,
   type SourceShape,
 } from './source-shape.ts';
@@ -114,7 +115,11 @@ export class FollowedTables {
   }
 
   #fitToShape(shape: SourceShape, change: Change): Change | undefined {
-    if (this.#fitting !== undefined && hasSameForm(this.#fitting.change, change))
+    if (
+      this.#fitting !== undefined &&
+      hasSameForm(this.#fitting.change, change) &&
+      !hasFormerLabel(shape, change)
+    )
       return { ...change, cleared: this.#fitting.cleared };
     const fitted = fitToShape(shape, change);
     if (

@@ -128,6 +128,16 @@ export function fitToShape(shape: SourceShape, change: Change): Change | undefin
   return { ...change, fields, cleared };
 }
 
+/** Returns whether the change has a label from before a rename, which `fitToShape` can have to translate. */
+export function hasFormerLabel({ columns }: SourceShape, { fields }: Change): boolean {
+  return columns.some(({ name, renamedLabels: renamed }) =>
+    renamed?.from.some(
+      (label, index) =>
+        label !== renamed.to[index] && [fields.get(name)?.value].flat(Infinity).includes(label),
+    ),
+  );
+}
+
 /** Whether the source is known to allow rows that are equal in these columns. */
 export function lacksUnique({ key, unique }: SourceShape, columns: readonly string[]): boolean {
   return unique !== undefined && ![key, ...unique].some((each) => isSameSet(each, columns));

@@ -52,6 +52,10 @@ export function keepsValues(former: SourceType, current: SourceType): boolean {
 /** Returns whether a value from before a migration is valid for the column's current type. */
 export function survivesRetype(data: Data, former: SourceType, current: SourceType): boolean {
   if (isSameType(former, current)) return true;
+  const { labels } = current;
+  // Drizzle replaces an enum by way of `text`.
+  if (labels !== undefined && former.name === 'text' && former.isArray === current.isArray)
+    return [data.value].flat().every((value) => typeof value === 'string' && labels.includes(value));
   const column = toColumnType(current);
   const family = familyOf(column);
   return family === familyOf(toColumnType(former)) && CHECKED_FAMILIES.test(family) && canStore(data, column);
