@@ -36,6 +36,7 @@ import {
   type UndoneInserts,
   type WriterStart,
 } from '@moldau/connect/toolkit';
+import { partitionKey } from '@moldau/primitives';
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
@@ -111,6 +112,8 @@ export interface WriterContext extends Pick<SinkContext<never>, 'clock' | 'count
   readonly tables: Map<string, string>;
   /** The table of each writer that holds events without a key. */
   readonly keylessTables: Map<PartitionWriter, SetAsideTable>;
+  /** By `partitionKey`. */
+  keylessEvents?: Map<string, KeylessEvents>;
   /** The offset of the partition that has started last. */
   ownedOffset?: OffsetRow;
   enums?: ExactEnums;
@@ -144,7 +147,8 @@ export class PostgresWriter implements PartitionWriter {
   /** A record can name its table. The sink builds SQL from the rows of these, so no record may write them. */
   readonly #ownTables: ReadonlySet<string>;
   readonly #context: WriterContext;
-  readonly #keyless = new KeylessEvents();
+  readonly #keyless: KeylessEvents;
+  #isFirstBatch = true;
   readonly #journal: InsertJournal;
   readonly #countPartitions: () => Promise<number>;
   readonly #definitions = new DefinitionCache();
@@ -175,6 +179,9 @@ export class PostgresWriter implements PartitionWriter {
     );
     if (options.followsSource) context.enums ??= new ExactEnums({ ...context, ...options });
     this.#context = context;
+    const keyless = (context.keylessEvents ??= new Map<string, KeylessEvents>());
+    this.#keyless = keyless.get(partitionKey(partition)) ?? new KeylessEvents();
+    keyless.set(partitionKey(partition), this.#keyless);
     this.#transactions = context.round ?? options.database;
     this.#countPartitions = () => countPartitions(partition.topic);
     this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
@@ -257,7 +264,7 @@ export class PostgresWriter implements PartitionWriter {
     reject: RejectRecord,
     flushDeadLetters: () => Promise<void>,
   ): Promise<void> {
-    const records = await this.#withoutKeyless(batch);
+    const records = await this.#withoutKeyless(batch, next);
     if (this.#keyless.held !== undefined) return;
     this.#reject = reject;
     this.#flushDeadLetters = flushDeadLetters;
@@ -281,9 +288,11 @@ export class PostgresWriter implements PartitionWriter {
     if (truncate !== undefined) await this.#options.checkTruncate?.(truncate.record);
   }
 
-  async #withoutKeyless(batch: readonly SinkRecord[]): Promise<readonly SinkRecord[]> {
+  async #withoutKeyless(batch: readonly SinkRecord[], next: number): Promise<readonly SinkRecord[]> {
     const { findKeylessTable } = this.#options;
     if (findKeylessTable === undefined) return batch;
+    if (this.#isFirstBatch) this.#keyless.resume(this.#offset.stored.next, batch[0]?.offset ?? next);
+    this.#isFirstBatch = false;
     // This partition has written nothing to truncate, and the others can already have rows of the copy.
     const skipsTruncate = async () => this.#offset.stored.next === 0 && (await this.#countPartitions()) > 1;
     const records = await this.#keyless.select(batch, skipsTruncate);

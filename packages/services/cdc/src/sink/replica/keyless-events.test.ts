@@ -25,3 +25,25 @@ void test("never replaces the events of one table with another table's truncate"
   assert.deepEqual(await events.select([TRUNCATE, KEYED], never), []);
   assert.equal(events.held, KEYLESS);
 });
+
+void test('still holds its events for a writer that starts after them, until the offset has passed them', async () => {
+  const always = async (): Promise<boolean> => true;
+  const events = new KeylessEvents();
+  await events.select([KEYLESS], always);
+  // The second writer follows a rollback.
+  for (let writers = 0; writers < 2; writers++) {
+    events.resume(0, 1);
+    assert.deepEqual(await events.select([TRUNCATE, KEYED], always), [KEYED]);
+  }
+  events.resume(3, 3);
+  assert.deepEqual(await events.select([TRUNCATE, KEYED], always), [TRUNCATE, KEYED]);
+});
+
+void test('holds nothing for a writer that starts at or before the held event', async () => {
+  const events = new KeylessEvents();
+  await events.select([KEYLESS], never);
+  for (const first of [0, 1]) {
+    events.resume(0, first);
+    assert.deepEqual(await events.select([KEYED], never), [KEYED]);
+  }
+});

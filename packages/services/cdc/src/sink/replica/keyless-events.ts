@@ -11,15 +11,31 @@ import type { SinkRecord } from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 
-/** Belongs to one partition's writer. */
+/** Belongs to one partition, and outlasts its writers. */
 export class KeylessEvents {
   /** The first event that is held. */
   #held: SinkRecord | undefined;
   /** Whether events of other tables are held too, because a transform has merged their topics. */
   #hasOtherTables = false;
+  /** The event that was held last. A rollback can undo the truncate that has replaced it. */
+  #lastHeld: SinkRecord | undefined;
 
   get held(): SinkRecord | undefined {
     return this.#held;
+  }
+
+  /**
+   * Call it before a writer's first batch. After a rollback or a wait, a round reads a partition again from
+   * within its held events.
+   *
+   * @param stored the partition's stored offset
+   * @param first the offset of the batch
+   */
+  resume(stored: number, first: number): void {
+    const offset = this.#lastHeld?.offset ?? -1;
+    this.#held = stored <= offset && offset < first ? this.#lastHeld : undefined;
+    if (first <= offset) this.#lastHeld = undefined;
+    if (this.#held === undefined) this.#hasOtherTables = false;
   }
 
   /**
@@ -34,7 +50,8 @@ export class KeylessEvents {
     const last = records.findLastIndex(lacksKey);
     if (last < 0 && this.#held === undefined) return records;
     const truncate = records.findLastIndex((record) => findOperation(record) === 't');
-    const table = findSourceTable((this.#held ??= records.find(lacksKey)!));
+    this.#lastHeld = this.#held ??= records.find(lacksKey)!;
+    const table = findSourceTable(this.#held);
     const replaced = truncate > last ? records.slice(0, truncate + 1) : records;
     this.#hasOtherTables ||= replaced.some(
       (record) => record.value !== null && findSourceTable(record) !== table,
