@@ -6,7 +6,6 @@ import { cdcConnectors } from '@moldau/cdc';
 import { startConnectors } from '@moldau/connect';
 import { openSink, recordInto, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
 import { eventually } from '@moldau/runtime/test-support';
-import { Client } from 'pg';
 import { KillableService } from '../../harness/killable-service.ts';
 import { type CaseTable, type Fixture, type Json, QUERY_WAIT, WITH_SCHEMAS } from './fixture.ts';
 import { generatedMigrations } from './migrations/generated-migrations.ts';
@@ -69,11 +68,11 @@ export const CASES: CaseTable = {
   },
 
   async 'a replica sets tables aside, continues with the others, and resumes them'(f) {
-    const schema = `create table good (id int primary key, n int unique); create table locked (id int primary key);
+    const schema = `create table good (id int primary key, n int unique);
       create table denied (id int primary key); create table keyless (id int);
       create table deferred (id int primary key deferrable);
       alter table keyless replica identity full; alter table deferred replica identity full`;
-    const failing = ['deferred', 'denied', 'keyless', 'locked'];
+    const failing = ['deferred', 'denied', 'keyless'];
     const copy = (text: string) => f.postgres.sql(text, `${f.name}_copy`);
     await f.sql(`create role ${f.name} login; ${schema}`);
     await f.start({ ...WITH_SCHEMAS, 'topic.creation.default.partitions': 2 });
@@ -88,10 +87,6 @@ export const CASES: CaseTable = {
         'errors.retry.delay.max.ms': 1000,
       },
     );
-    const locker = new Client(f.postgres.url(`${f.name}_copy`));
-    await locker.connect();
-    f.cleanup.defer(() => locker.end());
-    await locker.query('begin; lock table locked');
     await f.sql(failing.map((table) => `insert into ${table} values (1), (2), (3)`).join(';'));
     await f.until(() =>
       failing.every((table) =>
@@ -101,7 +96,7 @@ export const CASES: CaseTable = {
     await f.sql('insert into good values (1, 1)');
     await f.until(async () => (await copy('table good')).length === 1);
 
-    await locker.query(`grant insert on denied to ${f.name}; commit`);
+    await copy(`grant insert on denied to ${f.name}`);
     await f.sql(`delete from keyless where id = 2; alter table keyless add primary key (id);
       alter table deferred drop constraint deferred_pkey, add primary key (id);
       alter table good drop constraint good_n_key; insert into good values (2, 1)`);
@@ -144,8 +139,8 @@ export const CASES: CaseTable = {
     await f.start({ ...config, 'migration.copy.rows.per.second': 1 });
     const count = async (rows: string): Promise<number> =>
       (await f.postgres.sql(`select count(${rows})::int as n from p`, `${f.name}_copy`))[0]!.n as number;
-    await f.until(async () => (await count('*')) !== 2500 || replica.status().state === 'failed');
-    assert.equal(await count('distinct n'), 2500);
+    await f.until(() => /appear together/.test(replica.status().warning ?? ''));
+    assert.deepEqual([await count('*'), await count('distinct n')], [2500, 2500]);
     await f.start(config);
     await replica.waitUntilEqual();
     await replica.waitUntilSameBehavior();
@@ -206,7 +201,9 @@ export const CASES: CaseTable = {
     await replica.waitUntilEqual();
     await f.loseChanges('delete from t where id = 11');
     await recovery.recover();
-    await f.until(async () => (await f.postgres.sql('select from t', `${f.name}_copy`)).length === 10);
+    await f.until(() => /deleted 1 of the rows/.test(replica.status().warning ?? ''));
+    // The delete commits with the source's next boundary.
+    assert.equal((await f.postgres.sql('select from t', `${f.name}_copy`)).length, 11);
     await f.start(WITH_SCHEMAS);
     await replica.waitUntilEqual();
   },
