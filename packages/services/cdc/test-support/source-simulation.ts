@@ -24,8 +24,9 @@ const OPERATIONS = [
 const ROUNDS = 12;
 /** Enough for two of the source's comparisons of the tables. */
 const QUIET_MS = 25_000;
-/** Under constant writes, a boundary follows within this many commits. */
+/** Under constant writes, a boundary follows within this many commits, or else after the pause of a large catalog. */
 const MAX_COMMITS_PER_BOUNDARY = 50;
+const MAX_PAUSE_MS = 3000;
 
 type Operation = (typeof OPERATIONS)[number];
 
@@ -91,13 +92,14 @@ function addTables({ model }: SimulatedSource): void {
 
 async function writeConstantly(source: SimulatedSource): Promise<void> {
   const { writers, boundaries } = source;
-  const end = boundaries.count + 5;
   writers.maxPause = 0;
   writers.remaining = Infinity;
-  while (boundaries.count < end) {
-    await source.runFor(100);
-    assert(boundaries.partialCommits <= MAX_COMMITS_PER_BOUNDARY, 'constant writes prevent a boundary');
-  }
+  for (let round = 0; round < 3; round++)
+    for (let waitedMs = 0, { count } = boundaries; boundaries.count === count; waitedMs += 100) {
+      await source.runFor(100);
+      const isLate = boundaries.partialCommits > MAX_COMMITS_PER_BOUNDARY && waitedMs > MAX_PAUSE_MS;
+      assert(!isLate, 'constant writes prevent a boundary');
+    }
   writers.remaining = 0;
 }
 

@@ -130,6 +130,22 @@ test('a kept value is not used once its table can have changed without the strea
   assert.deepEqual([find(1), values.isInDoubt], [undefined, true]);
 });
 
+test('the stream updates the kept values, and a new key takes only those that are not in doubt', () => {
+  const { values, read, find } = create();
+  const apply = (kind: string, row?: unknown[], old?: unknown[]): void =>
+    values.observe({ kind, oid: 1, row, old } as never);
+  read(1);
+  apply('update', ['2', undefined], ['1', null]);
+  assert.deepEqual([find(1), find(2), values.isInDoubt], [undefined, undefined, false]);
+  apply('insert', ['3', 'inserted']);
+  apply('update', ['4', undefined], ['3', null]);
+  assert.deepEqual([find(3), find(4)], [undefined, 'inserted']);
+  apply('update', ['4', null]);
+  assert.equal(find(4), null);
+  apply('delete', undefined, ['4', null]);
+  assert.equal(find(4), undefined);
+});
+
 test('the limits drop values and rows, but not their doubts', async () => {
   const { position, values, read, find, settle } = create();
   read(1, 'x'.repeat(17 * 2 ** 20));

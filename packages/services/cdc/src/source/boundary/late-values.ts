@@ -8,7 +8,8 @@
 // stream has passed the read would never end for a hot row, whose next event is in doubt again. Instead:
 //
 // - The source looks ahead to a watermark. If no change on the way replaces the value, that was right.
-// - It keeps the value, and updates it from the stream. A hot row therefore needs no second read.
+// - From then on, it keeps that column's recent values from the reads and the stream. A hot row therefore
+//   needs no second read.
 //
 // Invariants:
 // - A doubt ends only with an event that replaces the value, or with the stream up to a later watermark.
@@ -32,6 +33,8 @@ interface KeptRow {
 
 interface KeptTable {
   readonly key: readonly number[];
+  /** The indexes of the columns that have been read. */
+  readonly columns: Set<number>;
   readonly rows: Map<string, KeptRow>;
 }
 
@@ -81,17 +84,15 @@ export class LateValues {
   }
 
   onRead({ oid, key }: Table, { row, columns, missing, isExact }: ValueRead): void {
-    const { plan, position } = this.#session;
     const found = columns.filter((index) => row[index] !== undefined);
-    const id = toKey(key, row);
-    const earlier = this.#tables.get(oid)?.rows.get(id);
     const hasDoubt = missing.length > 0 || (!isExact && found.length > 0);
-    if (key.length === 0 || (!hasDoubt && earlier === undefined)) return;
-    if (position.lsn >= (this.#watermarkLsn ?? Infinity)) this.#endDoubts();
-    const kept: KeptRow = earlier ?? { values: new Map(), doubts: new Map(), additions: undefined };
-    if (!this.#tables.has(oid)) this.#tables.set(oid, { key, rows: new Map() });
-    this.#tables.get(oid)!.rows.set(id, kept);
-    kept.additions = plan.pending.some((each) => each.oid === oid) ? undefined : plan.additions;
+    if (key.length === 0 || (!hasDoubt && !this.#tables.has(oid))) return;
+    if (this.#session.position.lsn >= (this.#watermarkLsn ?? Infinity)) this.#endDoubts();
+    const table = this.#tables.get(oid) ?? { key, columns: new Set(), rows: new Map() };
+    this.#tables.set(oid, table);
+    for (const index of columns) table.columns.add(index);
+    const kept = this.#openRow(oid, toKey(key, row));
+    kept.additions = this.#findAdditions(oid);
     kept.values.clear();
     for (const index of found) this.#setValue(kept, index, row[index]!);
     for (const index of isExact ? [] : found) kept.doubts.set(index, 'late');
@@ -100,7 +101,6 @@ export class LateValues {
       this.#doubted.add(kept);
       this.#watermarkLsn = undefined;
     }
-    this.#addedChars += ROW_CHARS + id.length;
     this.#limit();
   }
 
@@ -113,15 +113,15 @@ export class LateValues {
     const table = this.#tables.get(message.oid);
     if (table === undefined) return;
     const { from, to } = findKeys(table.key, message);
-    const kept = table.rows.get(from ?? to!);
-    if (kept === undefined) return;
-    if (from !== to) {
-      this.#doubted.delete(kept);
-      return void table.rows.delete(from ?? to!);
-    }
-    for (const index of [...kept.values.keys(), ...kept.doubts.keys()]) {
-      const text = message.row![index];
-      if (text !== undefined) this.#setValue(kept, index, text);
+    const earlier = from === to || from === undefined ? undefined : this.#removeRow(table, from);
+    if (to === undefined) return;
+    if (from !== to) this.#removeRow(table, to);
+    // A value in doubt can be that of another row, which has taken the former key.
+    const isCarried = earlier?.doubts.size === 0 && earlier.additions === this.#session.plan.additions;
+    const carried = isCarried ? earlier : undefined;
+    for (const index of table.columns) {
+      const text = message.row![index] === undefined ? carried?.values.get(index) : message.row![index];
+      if (text !== undefined) this.#setValue(this.#openRow(message.oid, to), index, text);
     }
     this.#limit();
   }
@@ -148,6 +148,27 @@ export class LateValues {
     const listDoubts = (key: string | undefined) => [...(table.rows.get(key!)?.doubts ?? [])];
     if (from === to) return listDoubts(to).some(([index]) => message.row![index] !== undefined);
     return listDoubts(to).length > 0 || listDoubts(from).some(([, doubt]) => doubt === 'missing');
+  }
+
+  #openRow(oid: number, id: string): KeptRow {
+    const { rows } = this.#tables.get(oid)!;
+    if (!rows.has(id)) {
+      rows.set(id, { values: new Map(), doubts: new Map(), additions: this.#findAdditions(oid) });
+      this.#addedChars += ROW_CHARS + id.length;
+    }
+    return rows.get(id)!;
+  }
+
+  #removeRow({ rows }: KeptTable, id: string): KeptRow | undefined {
+    const kept = rows.get(id);
+    rows.delete(id);
+    if (kept !== undefined) this.#doubted.delete(kept);
+    return kept;
+  }
+
+  #findAdditions(oid: number): number | undefined {
+    const { pending, additions } = this.#session.plan;
+    return pending.some((each) => each.oid === oid) ? undefined : additions;
   }
 
   #setValue(kept: KeptRow, index: number, text: string | null): void {
