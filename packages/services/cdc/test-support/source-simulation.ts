@@ -24,7 +24,7 @@ const OPERATIONS = [
 const ROUNDS = 12;
 /** Enough for two of the source's comparisons of the tables. */
 const QUIET_MS = 25_000;
-/** Under constant writes, a boundary follows within this many commits, or else after the pause of a large catalog. */
+/** Under constant writes, a boundary follows within this many commits, or else within the pause below. */
 const MAX_COMMITS_PER_BOUNDARY = 50;
 const MAX_PAUSE_MS = 3000;
 

@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - The tables of one copy appear together, also after a restart.
-// - A source that can be repeating changes has no boundary until it has passed all that it can have published.
+// - A source that can be repeating changes has no boundary until it has passed all that it has published.
 
 import type { SourceOffset, TableDifference } from '@moldau/connect/toolkit';
 import { qualify } from '../capture-config.ts';

@@ -8,7 +8,7 @@ import { Visibility } from './visibility.ts';
 export const WAITING_VERIFIER = 'moldau cdc verify (waiting)';
 
 export interface CatalogVersion {
-  /** Changes with the schemas, tables, columns, indexes, types and publications. VACUUM and ANALYZE keep it. */
+  /** Changes with the schemas, tables, columns, indexes, types and publications, but not with VACUUM. */
   readonly text: string;
   /** The number of tables in the database. */
   readonly tables: number;
