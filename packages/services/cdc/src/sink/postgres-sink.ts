@@ -10,6 +10,7 @@ import {
   type SinkContext,
 } from '@moldau/connect/toolkit';
 import type { PostgresDatabase } from '../database/postgres-database.ts';
+import { ExactEnums } from './enums/exact-enums.ts';
 import { PostgresWriter, undoesInserts, type WriterContext, type WriterOptions } from './postgres-writer.ts';
 import { RequiredColumns } from './replica/required-columns.ts';
 import { TypeWarnings } from './replica/type-warnings.ts';
@@ -43,10 +44,12 @@ export async function openPostgresSink(
     ...sink,
     typeWarnings,
     required,
+    enums: options.followsSource ? new ExactEnums({ ...options, ...sink, typeWarnings }) : undefined,
     round,
     waiting,
     tables: new Map(),
     keylessTables: new Map(),
+    keylessEvents: new Map(),
   };
   try {
     await probeDestination(() => database.ping(), sink);

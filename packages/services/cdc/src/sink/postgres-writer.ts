@@ -43,7 +43,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import type { Change } from './changes.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 import { DefinitionCache } from './definition-cache.ts';
-import { ExactEnums } from './enums/exact-enums.ts';
+import type { ExactEnums } from './enums/exact-enums.ts';
 import {
   findAddedRows,
   hasCascadingDeletes,
@@ -105,6 +105,7 @@ export interface WriterOptions extends RowOptions {
 export interface WriterContext extends Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'logger'> {
   readonly typeWarnings: TypeWarnings;
   readonly required: RequiredColumns | undefined;
+  readonly enums: ExactEnums | undefined;
   /** Both are present for a replica. */
   readonly round: RoundTransaction | undefined;
   readonly waiting: WaitingRowWriter | undefined;
@@ -113,10 +114,9 @@ export interface WriterContext extends Pick<SinkContext<never>, 'clock' | 'count
   /** The table of each writer that holds events without a key. */
   readonly keylessTables: Map<PartitionWriter, SetAsideTable>;
   /** By `partitionKey`. */
-  keylessEvents?: Map<string, KeylessEvents>;
+  readonly keylessEvents: Map<string, KeylessEvents>;
   /** The offset of the partition that has started last. */
   ownedOffset?: OffsetRow;
-  enums?: ExactEnums;
 }
 
 interface Pending {
@@ -177,9 +177,8 @@ export class PostgresWriter implements PartitionWriter {
         .map(unqualified)
         .flatMap((name) => [name, `${name}_inserts`, `${name}_shapes`, `${name}_waiting`]),
     );
-    if (options.followsSource) context.enums ??= new ExactEnums({ ...context, ...options });
     this.#context = context;
-    const keyless = (context.keylessEvents ??= new Map<string, KeylessEvents>());
+    const keyless = context.keylessEvents;
     this.#keyless = keyless.get(partitionKey(partition)) ?? new KeylessEvents();
     keyless.set(partitionKey(partition), this.#keyless);
     this.#transactions = context.round ?? options.database;

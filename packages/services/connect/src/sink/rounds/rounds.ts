@@ -72,7 +72,7 @@ export class Rounds {
   readonly #foreign = new Map<string, string>();
   /** The current commit or abort. It never rejects. */
   #ending: Promise<void> = Promise.resolve();
-  /** Resolves when the partitions that are set aside may try again. */
+  /** Resolves when the partitions that are set aside may retry. */
   #turn = Promise.withResolvers<void>();
   #verification: 'none' | 'running' | 'due-again' = 'none';
   #isProbing = false;
