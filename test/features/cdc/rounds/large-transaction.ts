@@ -77,9 +77,7 @@ export async function checkLargeTransaction(f: Fixture, bytes: number): Promise<
 }
 
 function findWorker(brokerPid: number): number | undefined {
-  return processTree(brokerPid).find((pid) =>
-    readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('connect-process'),
-  );
+  return processTree(brokerPid, (name) => name === 'moldau-connect')[0];
 }
 
 /** In steps of 100, so that an idle worker shows no progress. */
