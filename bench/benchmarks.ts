@@ -84,6 +84,11 @@ export const BENCHMARKS = {
     smoke: '--rows 1000 --rounds 1 --no-warm-up',
     run: async (...args) => (await import('./connectors/cdc-bench.ts')).cdcBench(...args),
   },
+  replica: {
+    description: "a replica of a table, beside Debezium's JDBC sink and PostgreSQL's logical replication",
+    smoke: '--rows 1000 --singles 5 --rounds 1 --no-warm-up',
+    run: async (...args) => (await import('./connectors/replica-bench.ts')).replicaBench(...args),
+  },
   sql: {
     description: 'SQL over topics, beside kcat piped into DuckDB',
     smoke: '--records 5000 --rounds 1',

@@ -125,6 +125,7 @@ export const INSTALLATIONS = {
 
   // The benchmarks.
   'bench-clients': () => npm('bench-clients', '../bench/clients'),
+  'bench-debezium': async () => (await import('../bench/connectors/replicators.ts')).installJdbcSink(),
   'bench-franz-go': () => go('bench-franz-go', '../bench/load/franz-go'),
   'bench-kafka': async () => (await import('../bench/systems/kafka.ts')).findKafka(root),
   'bench-librdkafka': async () => (await import('../bench/load/librdkafka.ts')).librdkafkaLoad(),

@@ -610,6 +610,7 @@ export const SUITES: Suites = {
       'bench-franz-go',
       'bench-nats',
       'bench-clients',
+      'bench-debezium',
       'bench-queues',
     ],
     owns: ['bench/'],

@@ -19,6 +19,15 @@ import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, number, page, table, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 import { LOAD_CORE, onLoadCore, SERVER_CORE } from '../systems/system.ts';
+import {
+  CREATE_ORDERS,
+  insertOrders,
+  JAVA_FLAGS,
+  jsonConverters,
+  listBacklogs,
+  POSTGRES_CONFIG,
+  updateOrders,
+} from './cdc-load.ts';
 
 const FLAGS = {
   rounds: flag.integer('the number of rounds after the warm-up', 3),
@@ -26,14 +35,6 @@ const FLAGS = {
   'no-warm-up': flag.boolean('omits the round of warm-up'),
   out: OUT_FLAG,
 };
-/** The flags of Kafka's connect-distributed.sh. */
-const JAVA_FLAGS = ['-Xms256M', '-Xmx2G', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20'];
-const CONVERTERS = Object.fromEntries(
-  ['key', 'value'].flatMap((part) => [
-    [`${part}.converter`, 'org.apache.kafka.connect.json.JsonConverter'],
-    [`${part}.converter.schemas.enable`, 'false'],
-  ]),
-);
 const MAX_LATENCY_SECONDS = 5;
 const TIMEOUT = { timeoutMs: 300_000, intervalMs: 20 };
 
@@ -77,9 +78,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   // PostgreSQL and pgbench inherit the core.
   pin([process.pid], SERVER_CORE);
   const services = {
-    postgres: cleanup.use(
-      await PostgresServer.start(18, ['fsync = on', 'max_wal_size = 4GB', 'autovacuum = off']),
-    ),
+    postgres: cleanup.use(await PostgresServer.start(18, POSTGRES_CONFIG)),
     kafka: cleanup.use(connect({ brokers: [broker.address] })),
   };
   const workers: Worker[] = [
@@ -89,12 +88,8 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   for (let round = isCold ? 1 : 0; round <= rounds; round++)
     for (const worker of round % 2 === 0 ? workers : workers.toReversed()) {
       const sample = {};
-      for (const [size, perTransaction] of [
-        [rows / 10, 1],
-        [rows / 3, 100],
-        [rows, 10_000],
-      ] as const)
-        Object.assign(sample, await measure(services, worker, Math.round(size), perTransaction));
+      for (const [size, perTransaction] of listBacklogs(rows))
+        Object.assign(sample, await measure(services, worker, size, perTransaction));
       Object.assign(sample, { 'Peak memory (MB)': memory([worker.pid]).peak / 1e6 });
       log(
         `round ${round}/${rounds}, ${worker.title}: ${JSON.stringify(sample, (_, v) => (typeof v === 'number' ? Math.round(v) : v))}`,
@@ -130,12 +125,7 @@ async function measure(
   const name = `bench${++databases}`;
   const topic = `${name}.public.orders`;
   await postgres.sql(`create database ${name}`);
-  await postgres.sql(
-    `create table orders (id bigint primary key, customer int not null, status text, total numeric(10,2), note text, placed timestamptz);
-    insert into orders select i, i % 1000, 'paid', i % 9999 / 100.0, md5(i::text), now() - i * interval '1.5 s' from generate_series(1, ${rows}) i;
-    analyze orders`,
-    name,
-  );
+  await postgres.sql(`${CREATE_ORDERS}; ${insertOrders(rows)}`, name);
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await using consumer = kafka.consumer({ assign: [{ topic, partition: 0 }], from: 'earliest' });
   let onRecord: (record: ConsumerRecord<string, Uint8Array | null, Uint8Array | null>) => void = () => {};
@@ -163,16 +153,12 @@ async function measure(
   const isStreaming = async (): Promise<boolean> =>
     (await postgres.sql('select from pg_replication_slots where active')).length > 0;
   const [snapshot, snapshotCpu] = await time(() =>
-    call('PUT', '/config', { ...debeziumConfig(postgres, name), ...CONVERTERS }),
+    call('PUT', '/config', { ...debeziumConfig(postgres, name), ...jsonConverters(false) }),
   );
   await waitUntil(isStreaming, TIMEOUT);
   await call('PUT', '/stop');
   await waitUntil(async () => !(await isStreaming()), TIMEOUT);
-  await postgres.sql(
-    `do $$ begin for i in 0..${rows - 1} by ${perTransaction} loop set local synchronous_commit = off;
-      update orders set status = 'sent' where id > i and id <= i + ${perTransaction}; commit; end loop; end $$`,
-    name,
-  );
+  await postgres.sql(updateOrders(rows, perTransaction, 'sent'), name);
   const [changes, changeCpu] = await time(() => call('PUT', '/resume'));
   const size = `${number(rows, 0).padStart(7)} rows`;
   const result: Record<string, number> = {

@@ -12,14 +12,28 @@ import { waitUntil } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { PostgresServer } from '../../test/harness/postgres-server.ts';
-import { cpuSeconds, memory, pin, processTree, reapedSeconds } from '../../test/harness/process-tree.ts';
+import {
+  compilerThreads,
+  cpuSeconds,
+  memory,
+  pin,
+  processTree,
+  reapedSeconds,
+  startThreadMeter,
+} from '../../test/harness/process-tree.ts';
 import { coresInUse, machine, NOISY_CORES } from '../machine.ts';
 import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, noiseWarning, number, page, table, writeReport } from '../report.ts';
 import { SERVER_CORE } from '../systems/system.ts';
 import { CREATE_ORDERS, insertOrders, listBacklogs, POSTGRES_CONFIG, updateOrders } from './cdc-load.ts';
-import { createLogicalReplication, type Databases, type Replicator, startDebezium, startMoldau } from './replicators.ts';
+import {
+  createLogicalReplication,
+  type Databases,
+  type Replicator,
+  startDebezium,
+  startMoldau,
+} from './replicators.ts';
 
 const FLAGS = {
   systems: flag.choices('the systems', ['moldau', 'debezium', 'postgres']),
@@ -38,6 +52,7 @@ const SECTIONS = {
   rate: 'Rows per second',
   delay: 'Delay of a single change (ms)',
   worker: "Worker's CPU time per row (µs)",
+  compiler: "The part of it in the JVM's compilers, which a longer warm-up lowers (µs)",
   total: 'CPU time per row of the worker, the broker and both databases (µs)',
   memory: 'Peak memory (MB)',
 };
@@ -77,7 +92,7 @@ export async function replicaBench(args: readonly string[], dataDir: string): Pr
       if (round > 0) samples.push(sample);
     }
   const body = page(
-    `Debezium 3.6.0 and PostgreSQL 18. Medians of ${rounds} rounds, ${isCold ? 'without' : 'after one round of'} ` +
+    `Debezium 3.6.0 and PostgreSQL 18. ${rounds === 1 ? 'One round' : `Medians of ${rounds} rounds`}, ${isCold ? 'without' : 'after one round of'} ` +
       'warm-up. See [the method](../README.md#replicas).',
     noise > NOISY_CORES
       ? `**Other programs used ${number(noise, 1)} cores when this run began.** Its rates and delays are worse ` +
@@ -113,7 +128,7 @@ async function measure(
   { rows, singles }: { readonly rows: number; readonly singles: number },
 ): Promise<Sample> {
   const name = `bench${++runs}`;
-  const sample: Sample = { rate: {}, delay: {}, worker: {}, total: {}, memory: {} };
+  const sample: Sample = { rate: {}, delay: {}, worker: {}, compiler: {}, total: {}, memory: {} };
   for (const server of [source, replica]) await server.createDatabase(name);
   await using writer = await source.connect(name);
   await using reader = await replica.connect(name);
@@ -123,6 +138,7 @@ async function measure(
   await writer.query(`${CREATE_ORDERS}; ${insertOrders(rows)}`);
   await reader.query(CREATE_ORDERS);
   const { pids } = replicator;
+  const compilers = compilerThreads(pids === undefined ? [] : [pids.worker]);
   const readCpu = (): { worker: number; total: number } => {
     const backends = postmasters.flatMap((pid) => processTree(pid)).filter((pid) => !ownPids.includes(pid));
     const others = pids === undefined ? [] : [pids.worker, pids.broker];
@@ -131,13 +147,21 @@ async function measure(
   };
   const hasArrived = async (id: number, status: string): Promise<boolean> =>
     (await reader.query('select from orders where id = $1 and status = $2', [id, status])).rowCount === 1;
+  /** The last row is cheap to find, but Debezium's sink can write it before others. */
+  const awaitRows = async (count: number, status: string): Promise<void> => {
+    await waitUntil(() => hasArrived(count, status), TIMEOUT);
+    const text = 'select count(*)::int from orders where status = $1';
+    await waitUntil(async () => (await reader.query(text, [status])).rows[0].count === count, TIMEOUT);
+  };
   /** Returns the rows per second. */
   const time = async (load: string, count: number, work: () => Promise<unknown>): Promise<number> => {
+    const readCompilerSeconds = startThreadMeter(compilers);
     const [start, startMs] = [readCpu(), performance.now()];
     await work();
     const [elapsedMs, end] = [performance.now() - startMs, readCpu()];
     sample.total[load] = ((end.total - start.total) * 1e6) / count;
     if (pids !== undefined) sample.worker[load] = ((end.worker - start.worker) * 1e6) / count;
+    if (compilers.length > 0) sample.compiler[load] = (readCompilerSeconds() * 1e6) / count;
     const [copied, original] = await Promise.all([reader.query(CHECKSUM), writer.query(CHECKSUM)]);
     assert.deepEqual(copied.rows, original.rows, `The replica differs from its source: ${load}`);
     return (count * 1000) / elapsedMs;
@@ -149,11 +173,10 @@ async function measure(
   const copy = `First copy of ${number(rows, 0)} rows, with the start`;
   sample.rate[copy] = await time(copy, rows, async () => {
     await replicator.start(name);
-    const isComplete = async () => (await reader.query('select count(*)::int from orders')).rows[0].count === rows;
-    await waitUntil(async () => (await hasArrived(rows, 'paid')) && (await isComplete()), TIMEOUT);
+    await awaitRows(rows, 'paid');
   });
   await writer.query(updateOrders(1, 1, 'streaming'));
-  await waitUntil(() => hasArrived(1, 'streaming'), TIMEOUT);
+  await awaitRows(1, 'streaming');
 
   for (const [changes, perTransaction] of listBacklogs(rows)) {
     const load = `Backlog of ${number(changes, 0)} updates, ${number(perTransaction, 0)} per transaction`;
@@ -164,7 +187,7 @@ async function measure(
     await writer.query(updateOrders(changes, perTransaction, status));
     sample.rate[load] = await time(load, changes, async () => {
       process.kill(sender, 'SIGCONT');
-      await waitUntil(() => hasArrived(changes, status), TIMEOUT);
+      await awaitRows(changes, status);
     });
   }
 

@@ -27,7 +27,7 @@ export interface Replicator {
   stop(name: string): Promise<void>;
 }
 
-export interface Surroundings extends Databases {
+export interface WorkerOptions extends Databases {
   /** A new directory. */
   readonly directory: string;
   readonly cleanup: AsyncDisposableStack;
@@ -41,7 +41,7 @@ const SINK = { 'collection.name.format': '${source.table}', 'insert.mode': 'upse
 /** Runs a checkout's worker from its sources, with the configs of the guide. */
 export async function startMoldau(
   checkout: string,
-  { source, replica, directory, cleanup }: Surroundings,
+  { source, replica, directory, cleanup }: WorkerOptions,
   nodeFlags: readonly string[] = [],
 ): Promise<Replicator> {
   const broker = await moldau(root).start(join(directory, 'broker'));
@@ -51,22 +51,31 @@ export async function startMoldau(
   const serve = ['connect', 'serve', '--listen', `127.0.0.1:${port}`, '--brokers', broker.address];
   const worker = startChild(onLoadCore(process.execPath, ...nodeFlags, program, ...serve));
   cleanup.defer(() => worker.stop());
-  return await withConnectors(new ConnectRestClient(port), { worker: worker.pid, broker: broker.pid }, (name) => ({
-    source: {
-      'connector.class': 'postgres-source',
-      'connection.url': source.url(name),
-      'topic.prefix': name,
-      'slot.name': name,
-    },
-    sink: {
-      'connector.class': 'debezium-postgres',
-      'connection.url': replica.url(name),
-      'schema.evolution': 'full',
-    },
-  }));
+  return await withConnectors(
+    new ConnectRestClient(port),
+    { worker: worker.pid, broker: broker.pid },
+    (name) => ({
+      source: {
+        'connector.class': 'postgres-source',
+        'connection.url': source.url(name),
+        'topic.prefix': name,
+        'slot.name': name,
+      },
+      sink: {
+        'connector.class': 'debezium-postgres',
+        'connection.url': replica.url(name),
+        'schema.evolution': 'full',
+      },
+    }),
+  );
 }
 
-export async function startDebezium({ source, replica, directory, cleanup }: Surroundings): Promise<Replicator> {
+export async function startDebezium({
+  source,
+  replica,
+  directory,
+  cleanup,
+}: WorkerOptions): Promise<Replicator> {
   const broker = await moldau(root).start(join(directory, 'broker'));
   cleanup.defer(() => broker.stop());
   const { process: worker, rest } = await startDebeziumWorker({
@@ -74,6 +83,8 @@ export async function startDebezium({ source, replica, directory, cleanup }: Sur
     group: 'java',
     directory,
     javaFlags: JAVA_FLAGS,
+    // Kafka's default.
+    properties: ['offset.flush.interval.ms=60000'],
     install: installJdbcSink,
   });
   cleanup.defer(() => worker.kill());
@@ -100,7 +111,10 @@ export function createLogicalReplication({ source, replica }: Databases): Replic
   return {
     async start(name) {
       await source.sql(`create publication ${name} for table orders`, name);
-      await replica.sql(`create subscription ${name} connection '${source.url(name)}' publication ${name}`, name);
+      await replica.sql(
+        `create subscription ${name} connection '${source.url(name)}' publication ${name}`,
+        name,
+      );
     },
     stop: async (name) => void (await replica.sql(`drop subscription ${name}`, name)),
   };

@@ -1,4 +1,5 @@
 // Starts Debezium, in its embedded engine or on a Kafka Connect worker.
+import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../../compatibility/kafka-connect/worker.ts';
@@ -34,16 +35,24 @@ export async function startEmbeddedDebezium(
   return new ProgramProcess({ name: 'Debezium', command, onLine, readyPattern: /Processing messages/ });
 }
 
-/** @param options.javaFlags default: a JVM that starts quickly */
+/**
+ * @param options.javaFlags default: a JVM that starts quickly
+ * @param options.properties lines that override those of the worker's config
+ * @param options.install default: the jars of the source connector
+ */
 export async function startDebeziumWorker(options: {
   readonly bootstrap: string;
   readonly group: string;
   readonly directory: string;
   readonly javaFlags?: readonly string[];
+  readonly properties?: readonly string[];
+  readonly install?: typeof installDebezium;
 }): Promise<DebeziumWorker> {
   const port = await freePort();
   const file = writeWorkerProperties({ ...options, port, exactlyOnce: false });
-  const command = [...(await javaCommand(options.javaFlags ?? SHORT_LIVED_JVM)), 'ConnectWorker', file];
+  appendFileSync(file, (options.properties ?? []).join('\n'));
+  const java = await javaCommand(options.javaFlags ?? SHORT_LIVED_JVM, options.install);
+  const command = [...java, 'ConnectWorker', file];
   const rest = new ConnectRestClient(port);
   const logFile = join(options.directory, 'worker.log');
   return {
@@ -66,7 +75,7 @@ export function installDebezium(): ReturnType<typeof installJava> {
   return installJava('debezium', join(import.meta.dirname, 'pom.xml'), sources);
 }
 
-async function javaCommand(flags: readonly string[]): Promise<string[]> {
-  const { java, classPath } = await installDebezium();
+async function javaCommand(flags: readonly string[], install = installDebezium): Promise<string[]> {
+  const { java, classPath } = await install();
   return [java, ...flags, '-Duser.timezone=UTC', '-Dfile.encoding=UTF-8', '-cp', classPath];
 }
