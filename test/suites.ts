@@ -38,7 +38,8 @@ const STORED_DATA = FIXTURE_INDEX.fixtures
   .flatMap((fixture) => fixture.parts.map((part) => caseName(fixture, part)))
   .join();
 const CDC_IN_GATE = 'stream,snapshots,faults';
-const CDC_WITH_OWN_PROCESSES = 'debezium,recovery,search,replicas,servers,urls,poolers,commands,safety';
+const CDC_WITH_OWN_PROCESSES =
+  'rounds,debezium,recovery,search,replicas,servers,urls,poolers,commands,safety';
 /** Together, the two sequences have every operation and kind of worker. `deploy` kills the shop. */
 const SHORT_APPLICATION = '--seed 1 --interval 6000';
 const APPLICATION_IN_GATE =
@@ -481,7 +482,7 @@ export const SUITES: Suites = {
     installs: ['release', 'postgres-14', 'postgres-17', 'postgres-18', 'opensearch', 'debezium', 'pgbouncer'],
     runs: [
       ['ci', 80, `--short --seed 1 --only ${CDC_IN_GATE}`, ['release', 'postgres-18']],
-      ['wide', 130, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
+      ['wide', 190, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
       [
         'wide',
         240,
@@ -490,7 +491,7 @@ export const SUITES: Suites = {
       ],
       [
         'nightly',
-        2400,
+        4500,
         '',
         [
           'release',

@@ -43,8 +43,8 @@ const modules: Record<string, readonly string[]> = {
   cdc: [
     'index.ts',
     'verify', // the commands that inspect a source without running it
+    'sink', // a replica reads the boundaries in the source's offsets
     'source',
-    'sink',
     'database', // connections, which the source and the sinks share
   ],
   client: [

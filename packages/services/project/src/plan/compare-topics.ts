@@ -9,6 +9,8 @@ import type { Change, Target } from './change.ts';
 import { RunningApplications } from './running-applications.ts';
 import { findEffect } from './topic-effects.ts';
 
+type TopicChange = Required<Omit<Change, 'publishes'>>;
+
 const CONCURRENT_TOPICS = 8;
 
 export interface TopicDeclaration {
@@ -21,8 +23,8 @@ export interface TopicDeclaration {
 export async function compareTopics(
   declarations: readonly TopicDeclaration[],
   target: Target,
-): Promise<{ changes: Map<string, Required<Change>>; problems: Problem[] }> {
-  const changes = new Map<string, Required<Change>>();
+): Promise<{ changes: Map<string, TopicChange>; problems: Problem[] }> {
+  const changes = new Map<string, TopicChange>();
   const problems: Problem[] = [];
   if (declarations.length === 0) return { changes, problems };
   const all = declarations.map(({ declared }) => declared);
@@ -69,7 +71,7 @@ async function toChange(
   steps: readonly TopicStep[],
   { kafka: { admin }, call }: Target,
   applications: RunningApplications,
-): Promise<Required<Change>> {
+): Promise<TopicChange> {
   const name = declared.topic;
   const first = steps[0]!;
   const action = first.step === 'create' || first.step === 'delete' ? first.step : 'update';

@@ -16,11 +16,16 @@
 // - A kept value is not used once its table can have changed without the stream.
 
 import type { Table } from '../server/catalog.ts';
-import type { ChangeStream } from '../server/database.ts';
+import type { Catalog, ChangeStream } from '../server/database.ts';
 import type { Message, RowChange, Tuple } from '../server/pgoutput.ts';
-import type { SessionContext } from '../session-context.ts';
+import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import type { StreamPosition } from '../stream-position.ts';
 
-type Session = Pick<SessionContext, 'catalog' | 'plan' | 'position'>;
+interface Session {
+  readonly catalog: Catalog;
+  readonly plan: SnapshotPlan;
+  readonly position: StreamPosition;
+}
 
 interface KeptRow {
   /** By the column's index. */
