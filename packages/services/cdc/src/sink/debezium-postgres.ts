@@ -276,7 +276,6 @@ function replicaDefaults(raw: RawConfig): Record<string, string> {
     'delete.enabled': deletes,
     'truncate.enabled': deletes,
     'quote.identifiers': 'true',
-    // PostgreSQL reads all versions of a row that a round has written, and each batch can add one.
     'batch.size': '5000',
   };
 }

@@ -69,6 +69,7 @@ import type { UnsentColumns } from './replica/unsent-columns.ts';
 import { dropViolatedConstraint, findViolatedConstraint } from './replica/violated-constraint.ts';
 import type { WaitingRowWriter } from './replica/waiting-row-writer.ts';
 import type { StoredOffset } from './round/deferred-offsets.ts';
+import type { HeldRows } from './round/hot-rows.ts';
 import type { RoundTransaction } from './round/round-transaction.ts';
 import { ddlStatement, groupRows, type InsertMode, type Row, type RowOptions, TablePlan } from './rows.ts';
 import { readTable, requirePrivileges, runDdl } from './table-definition.ts';
@@ -497,7 +498,7 @@ export class PostgresWriter implements PartitionWriter {
       this.#pending.map(({ change }) => change),
     );
     await enterReplicaMode(query, writes);
-    const hasWaitingRows = await this.#writeRows(query, batch, writes, onProgress);
+    const { hasWaitingRows, held } = await this.#writeRows(query, batch, writes, onProgress);
     // An operator has deleted the offset, so the journal can be from another log.
     if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);
     await this.#journal.add(
@@ -525,6 +526,7 @@ export class PostgresWriter implements PartitionWriter {
       batch.plans,
     );
     await query('commit');
+    held?.keep();
     const { round, waiting } = this.#context;
     if (round === undefined) onCommitted?.();
     else if (onCommitted !== undefined) round.onCommit(onCommitted);
@@ -541,13 +543,12 @@ export class PostgresWriter implements PartitionWriter {
       if (!batch.plans.has(change.table)) this.#context.required?.wake(change.table);
   }
 
-  /** Returns whether rows of the batch wait for others. */
   async #writeRows(
     query: Query,
     batch: Batch,
     writes: readonly TableWrite[],
     onProgress?: (written: number) => void,
-  ): Promise<boolean> {
+  ): Promise<{ readonly hasWaitingRows: boolean; readonly held?: HeldRows | undefined }> {
     const waiting = this.#context.waiting?.rows;
     const toRows = (part: Batch['rows']): Row[] => part.map(({ row }) => row);
     const taken = (await waiting?.take(query, toRows(batch.rows))) ?? [];
@@ -558,10 +559,14 @@ export class PostgresWriter implements PartitionWriter {
         (part) => writeGroups(query, groupRows(toRows(part), orderedTables), batch.plans, this.#options.mode),
         ({ pending, row }, error) => batch.rejected.set(pending, nameTable(error, row.table)),
       );
-    await writeInParts(batch.rows, this.#limit, write, onProgress);
+    const hotRows = this.#options.mode === 'upsert' ? this.#context.round?.hotRows : undefined;
+    const held = await hotRows?.hold(query, toRows(batch.rows), batch.plans, orderedTables);
+    const due = batch.rows.filter(({ row }) => held?.rows.has(row) !== true);
+    await writeInParts(due, this.#limit, write, onProgress);
     if (this.#options.followsSource) await this.#dropViolatedCheck(query, batch);
-    if (waiting === undefined) return false;
-    return await storeBlockedRows(batch, { query, waiting, taken, writes, nowMs: this.#context.clock.now() });
+    if (waiting === undefined) return { hasWaitingRows: false };
+    const nowMs = this.#context.clock.now();
+    return { hasWaitingRows: await storeBlockedRows(batch, { query, waiting, taken, writes, nowMs }), held };
   }
 }
 

@@ -20,6 +20,7 @@ import type { PostgresDatabase, Query } from '../../database/postgres-database.t
 import { createCommitReader } from '../../source/boundary/commit-reader.ts';
 import { runDdl } from '../table-definition.ts';
 import { DeferredOffsets } from './deferred-offsets.ts';
+import { HotRows } from './hot-rows.ts';
 import { FIRST_SAVEPOINT, NestedQuery } from './nested-query.ts';
 
 /** `isComplete` is true if every table is at a boundary of its source. */
@@ -52,9 +53,11 @@ export class RoundTransaction implements SharedTransaction {
   readonly #turn = new Mutex();
   readonly #steps = new Mutex();
   readonly #finalSteps = new Map<string, FinalStep>();
-  /** The enums whose labels the transaction has renamed, and whether the next attempt must do without. */
+  /** The enums whose labels the transaction has renamed. */
   readonly #lockedEnums = new Set<string>();
-  #avoidsRenames = false;
+  /** True after a rename or a held row has failed the round. It then does without both until it commits. */
+  #isCareful = false;
+  #hotRows: HotRows | undefined;
   #onCommitted: (() => void)[] = [];
   #offsets: DeferredOffsets;
   #open: OpenTransaction | undefined;
@@ -69,6 +72,12 @@ export class RoundTransaction implements SharedTransaction {
   /** Those of the current transaction. */
   get offsets(): DeferredOffsets {
     return this.#offsets;
+  }
+
+  /** Those of the current transaction, unless it may hold none. */
+  get hotRows(): HotRows | undefined {
+    if (!this.#isCareful) this.#hotRows ??= new HotRows((reason) => this.#restartCarefully(reason));
+    return this.#hotRows;
   }
 
   createReader(): CommitReader {
@@ -125,10 +134,7 @@ export class RoundTransaction implements SharedTransaction {
   async defineTypes(query: Query, statements: Iterable<string>): Promise<void> {
     const text = [...statements].join('; ');
     const locked = this.#lockedEnums.values().find((type) => text.includes(`alter type ${type} `));
-    if (locked !== undefined) {
-      this.#avoidsRenames = true;
-      throw (this.#failure = new RewindError(`The enum ${locked} needs a new label after a rename.`));
-    }
+    if (locked !== undefined) this.#restartCarefully(`The enum ${locked} needs a new label after a rename.`);
     await this.#database.use((own) => runDdl(own, text));
     await query(REFRESH_CATALOG);
   }
@@ -138,8 +144,8 @@ export class RoundTransaction implements SharedTransaction {
    * so it fails the round instead, and the next attempt gets false.
    */
   lockLabels(type: string): boolean {
-    if (!this.#avoidsRenames) this.#lockedEnums.add(type);
-    return !this.#avoidsRenames;
+    if (!this.#isCareful) this.#lockedEnums.add(type);
+    return !this.#isCareful;
   }
 
   /** Runs `step` before the commit, in place of an earlier one with that name. */
@@ -152,6 +158,8 @@ export class RoundTransaction implements SharedTransaction {
   }
 
   async commit(isComplete: boolean): Promise<void> {
+    const hotRows = this.#hotRows;
+    if (hotRows?.isEmpty === false) await this.use((query) => hotRows.writeAll(query));
     for (const step of this.#finalSteps.values()) await step(isComplete);
     await this.#steps.run(async () => {
       if (this.#failure !== undefined) throw this.#failure;
@@ -180,12 +188,18 @@ export class RoundTransaction implements SharedTransaction {
     return this.#end('close');
   }
 
+  #restartCarefully(reason: string): never {
+    this.#isCareful = true;
+    throw (this.#failure = new RewindError(reason));
+  }
+
   #reset(outcome: 'committed' | 'rolled-back'): void {
     this.#offsets.state = outcome;
     this.#offsets = new DeferredOffsets(this.#offsetsTable);
     this.#finalSteps.clear();
     this.#lockedEnums.clear();
-    if (outcome === 'committed') this.#avoidsRenames = false;
+    this.#hotRows = undefined;
+    if (outcome === 'committed') this.#isCareful = false;
     this.#onCommitted = [];
     this.#failure = undefined;
   }
