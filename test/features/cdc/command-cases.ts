@@ -46,6 +46,8 @@ export const CASES: CaseTable = {
       runCommand(process.execPath, args),
       /Name them in --tables.*pass --tables '\*\.\*'/s,
     );
+    const onlyKeyless = [...args, '--check', '--config', 'table.exclude.list=public.users,public.Cards'];
+    await assert.rejects(runCommand(process.execPath, onlyKeyless), /public\.log .*key/);
     assert.deepEqual(await findLeftovers(f), []);
     const listColumns = async (readyPattern: RegExp, ...flags: string[]): Promise<string[]> => {
       let output = '';
@@ -59,7 +61,8 @@ export const CASES: CaseTable = {
       f.cleanup.defer(() => cdc.kill());
       await cdc.ready();
       await cdc.terminate();
-      return output.match(/(?<=^Columns to publish of ).*/gm) ?? [];
+      assert.match(output, /^Will publish nothing or only a part of a table: .*public\.log /m);
+      return output.match(/(?<=^Will publish )public.*/gm) ?? [];
     };
     assert.deepEqual(await listColumns(/^The database is ready/, '--check'), [
       'public.Cards: id, number',

@@ -236,7 +236,7 @@ function describeEvent(logged: LogFields): string | undefined {
   const { event } = logged;
   const fields = logged as Readonly<Record<string, string | number | undefined>>;
   const texts: Readonly<Record<string, string>> = {
-    'source.planned': `Columns to publish of ${fields.subject}`,
+    'source.planned': `Will publish ${fields.subject}`,
     'postgres.creating_slot': `Creating the replication slot ${fields.slot}. It waits for the open transactions.`,
     'postgres.table_copied': `Copied ${formatCount(Number(fields.rows))} ${fields.rows === 1 ? 'row' : 'rows'} of ${fields.table}.`,
     'postgres.table_captured': `Capturing ${fields.table} into the topic ${fields.topic}.`,

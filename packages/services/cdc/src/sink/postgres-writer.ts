@@ -60,7 +60,7 @@ import {
   writeInParts,
 } from '../database/postgres-database.ts';
 import { enterReplicaMode, findOrderedTables, type TableWrite } from './replica-mode.ts';
-import { storeBlockedRows } from './replica/blocked-rows.ts';
+import { storeBlockedRows, waitTogether } from './replica/blocked-rows.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
 import { describeKeylessTable, KeylessEvents, lacksKey } from './replica/keyless-events.ts';
 import type { RequiredColumns } from './replica/required-columns.ts';
@@ -556,7 +556,13 @@ export class PostgresWriter implements PartitionWriter {
     const write = (rows: Batch['rows']): Promise<void> =>
       bisectBatch(
         rows,
-        (part) => writeGroups(query, groupRows(toRows(part), orderedTables), batch.plans, this.#options.mode),
+        (part) =>
+          writeGroups(query, groupRows(toRows(part), orderedTables), batch.plans, this.#options.mode).catch(
+            (error: unknown) => {
+              if (waiting === undefined || !waitTogether(toRows(part), error)) throw error;
+              for (const { pending } of part) batch.rejected.set(pending, error);
+            },
+          ),
         ({ pending, row }, error) => batch.rejected.set(pending, nameTable(error, row.table)),
       );
     const hotRows = this.#options.mode === 'upsert' ? this.#context.round?.hotRows : undefined;

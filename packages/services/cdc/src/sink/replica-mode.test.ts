@@ -504,6 +504,24 @@ describe('a replica', { skip: testDb.missing }, () => {
     );
   });
 
+  void test('lets a large batch wait as a whole for its referenced rows', async () => {
+    await sql(
+      'create table films (id int primary key); create table casts (id int primary key, film int references films)',
+    );
+    await sql('insert into films values (1)');
+    const rows = Array.from({ length: 100 }, (_, id) => [id, id === 50 ? 2 : 1]);
+    assert.deepEqual(
+      await apply(
+        'casts',
+        rows.map(([id, film]) => ['c', { id, film }]),
+      ),
+      [],
+    );
+    assert.deepEqual(await sql('table casts'), []);
+    await sql('insert into films values (2)');
+    await settle('casts', rows);
+  });
+
   void test('never cascades a delete to another table', async (t) => {
     await sql(`create table carts (id int primary key); create table items (cart int references carts on delete cascade);
       insert into carts values (1); insert into items values (1)`);

@@ -189,8 +189,16 @@ function verify(context: Context, addToPlan: (line: string) => void): Promise<re
       ...publication.unmatched.map(({ message }) => message),
       ...(await checkColumnFilter(catalog, config, filter)),
     ];
-    if (!isNew || findMissingChoice(config, undefined) === undefined)
-      for (const line of await publishedColumns(connection, config, filter, publication)) addToPlan(line);
+    if (!isNew || findMissingChoice(config, undefined) === undefined) {
+      const lines = await publishedColumns(connection, config, filter, publication);
+      // A wildcard skips the tables that cannot be captured, which can be all of them.
+      if (lines.length === 0 && config.outbox === undefined) problems.push(...publication.tableWarnings);
+      else
+        lines.push(
+          ...publication.tableWarnings.map((reason) => `nothing or only a part of a table: ${reason}`),
+        );
+      for (const line of lines) addToPlan(line);
+    }
     return [...new Set(problems)];
   });
 }

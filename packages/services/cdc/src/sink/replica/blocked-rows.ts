@@ -25,6 +25,7 @@ interface Transaction {
 }
 
 const UNIQUE_VIOLATION = '23505';
+const MIN_ROWS_TOGETHER = 100;
 
 /** Moves those rows from the batch's rejections to the waiting rows. Returns whether any key waits. */
 export async function storeBlockedRows<Pending extends { readonly change: Change }>(
@@ -53,6 +54,18 @@ export async function storeBlockedRows<Pending extends { readonly change: Change
     )
       await enterReplicaMode(query, [{ table, deletes: 'unordered' }]);
   return remaining.length > 0;
+}
+
+/**
+ * Returns whether all these rows should wait after one of them has failed. A copy that precedes its referenced
+ * table has no other rows, and finding each would take two statements.
+ */
+export function waitTogether(rows: readonly Row[], error: unknown): boolean {
+  return (
+    rows.length >= MIN_ROWS_TOGETHER &&
+    violatesForeignKey(error) &&
+    rows.every(({ action, identity }) => action === 'write' && identity !== undefined)
+  );
 }
 
 async function dependsOnOrder(
