@@ -57,8 +57,8 @@ export async function storeBlockedRows<Pending extends { readonly change: Change
 }
 
 /**
- * Returns whether all these rows should wait after one of them has failed. A copy that precedes its referenced
- * table has no other rows, and finding each would take two statements.
+ * Returns whether all these rows should wait after one of them has failed. A copy that precedes its
+ * referenced table has no other rows, and finding each would take two statements.
  */
 export function waitTogether(rows: readonly Row[], error: unknown): boolean {
   return (

@@ -58,7 +58,7 @@ export class HotRows {
     return this.#held.size === 0;
   }
 
-  /** Call it within the transaction of each batch of upserts. It writes the held rows that must precede it. */
+  /** Call it in the transaction of each batch of upserts. It writes the held rows that must precede it. */
   async hold(
     query: Query,
     rows: readonly Row[],
