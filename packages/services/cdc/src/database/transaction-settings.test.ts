@@ -41,8 +41,8 @@ describe('the settings of a sink', { skip: testDb.missing }, () => {
     for (const requests of [
       ['begin'],
       ['begin isolation level repeatable read; set constraints all immediate'],
-      ['begin', 'rollback; begin'],
-      ['begin', 'commit; begin; savepoint a', 'rollback to a; release a'],
+      ['begin', 'rollback', 'begin'],
+      ['begin', 'commit', 'begin; savepoint a', 'rollback to a; release a'],
     ]) {
       for (const text of requests) await query(text);
       assert.deepEqual((await query(`${READ} where $1`, [true])).rows, OURS, requests.join(' | '));
@@ -55,7 +55,8 @@ describe('the settings of a sink', { skip: testDb.missing }, () => {
     const { query } = await open(t);
     const commands = async (text: string) => [await query(text)].flat().map(({ command }) => command);
     assert.deepEqual(await commands('begin; show jit'), ['BEGIN', 'SHOW']);
-    assert.deepEqual(await commands('rollback; begin'), ['ROLLBACK', 'BEGIN']);
+    assert.deepEqual(await commands('rollback'), ['ROLLBACK']);
+    assert.deepEqual(await commands('begin'), ['BEGIN']);
     assert.deepEqual(await commands('create temporary table t (n int); commit'), ['CREATE', 'COMMIT']);
     const { rows, rowCount } = await query('insert into t select generate_series(1, $1)', [3]);
     assert.deepEqual({ rows, rowCount }, { rows: [], rowCount: 3 });

@@ -6,16 +6,15 @@
 //     select 1                  SETTINGS; select 1                   PostgreSQL runs both in one transaction.
 //     select $1                 SETTINGS, select $1, Sync            Likewise, in the extended protocol.
 //     begin; ...                begin; SETTINGS; ...
-//     rollback; begin           rollback; begin; SETTINGS            The same holds for `commit`.
 //
 // Invariants for the callers:
-// - Only the first statement of a request ends a transaction that others follow, and it does not chain.
+// - Only the last statement of a request ends a transaction, and it does not chain.
 // - No statement needs to run outside a transaction block, as VACUUM does.
 
 import type * as Driver from 'pg';
 
-/** The statements of a request that precede the settings. */
-const HEAD = /^\s*(?<end>(?:commit|rollback)\s*;\s*)?(?<begin>begin\b[^;]*;?)?/i;
+/** It precedes the settings, because a query fixes the isolation level. */
+const BEGIN = /^\s*begin\b[^;]*;?/i;
 /** It exceeds the default deadlock_timeout, after which autovacuum releases its lock. */
 const LIMIT_LOCK_WAITS = `case pg_catalog.current_setting('lock_timeout')
   when '0' then pg_catalog.set_config('lock_timeout', '2s', true) end`;
@@ -63,11 +62,11 @@ export class TransactionSettings {
 
   /** Returns the position of the settings among the request's results, unless the request needs none. */
   #addTo(query: object, text: string, hasValues: boolean, wire: Driver.Connection): number | undefined {
-    const { 0: head, groups } = HEAD.exec(text)!;
-    if (groups!.end === undefined && this.#client.getTransactionStatus() !== 'I') return undefined;
+    if (this.#client.getTransactionStatus() !== 'I') return undefined;
     if (!hasValues) {
+      const head = BEGIN.exec(text)?.[0] ?? '';
       Object.assign(query, { text: `${head};${this.#statement};${text.slice(head.length)}` });
-      return [groups!.end, groups!.begin].filter((part) => part !== undefined).length;
+      return head === '' ? 0 : 1;
     }
     // The request's own messages leave in the same packet.
     wire.stream.cork();

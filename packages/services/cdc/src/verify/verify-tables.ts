@@ -96,7 +96,7 @@ function restoreFilter({ config }: InspectedSource, { states }: PipelineWatch): 
   const own = new Set(config.columnRules.map(({ pattern }) => pattern.source));
   if (own.symmetricDifference(new Set(Object.keys(stored?.['rules'] ?? {}))).size > 0)
     throw new ConnectorFailure(
-      'The source excludes or masks other columns than this command. Pass its column.* configs with --config.',
+      'The source excludes or masks other columns than this command. Pass all its column.* configs with --config, also those of other tables.',
     );
   return new ColumnFilter(config.columnRules, stored);
 }

@@ -160,7 +160,7 @@ describe('the enums of a replica', { skip: testDb.missing }, () => {
     await round(['users', 1, 'b', '1 a b c']);
     await round(['users', 2, 'c', 'text'], ['users', 3, 'd', '2 d c b']);
     assert.equal(await listValues('report'), 'b c d');
-    assert.match(sink.findWarning!()!, /view report depends on it/);
+    assert.match(sink.findWarning!()!, /depend on it, such as .*view report\. Drop them/);
     await sql('drop view report');
     await round(['users', 1, 'b', '2 d c b', 'r']);
     assert.match(sink.findWarning!()!, /a default.* has the former label a/);

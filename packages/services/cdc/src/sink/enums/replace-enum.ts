@@ -18,12 +18,12 @@ where refclassid = 'pg_type'::regclass and refobjid in (select id from types) an
     select from pg_class where oid = objid and relkind in ('r', 'p', 'i', 'I') and pg_has_role(relowner, 'usage'))
   when 'pg_type'::regclass then objid in (select id from types)
   else classid in ('pg_attrdef'::regclass, 'pg_constraint'::regclass) end
-union all
+union
 select pg_describe_object(classid, objid, objsubid)
 from pg_depend join pg_attribute on (attrelid, attnum) = (refobjid, refobjsubid)
 where refclassid = 'pg_class'::regclass and atttypid in (select id from types)
   and classid in ('pg_rewrite'::regclass, 'pg_trigger'::regclass, 'pg_policy'::regclass)
-limit 1`;
+order by 1 limit 5`;
 
 const STATEMENTS_QUERY = `${WITH_TYPES},
 named as (select *, 'moldau_former_' || id as former from types join pg_type on oid = id where typtype in ('d', 'e')),
@@ -79,7 +79,11 @@ export async function findObstacle(
   removed: readonly string[],
 ): Promise<string | undefined> {
   const { rows } = await query<{ name: string }>(OBSTACLES_QUERY, [type]);
-  if (rows.length > 0) return `${rows[0]!.name} depends on it`;
+  if (rows.length > 0)
+    return (
+      `other objects depend on it, such as ${rows.map(({ name }) => name).join(', ')}. ` +
+      'Drop them, and create them again after a later change of the table has ended this warning'
+    );
   if (removed.length === 0) return undefined;
   const statements = await query<{ statement: string }>(STATEMENTS_QUERY, [type, type]);
   for (const label of removed) {
