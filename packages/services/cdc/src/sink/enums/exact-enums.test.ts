@@ -154,16 +154,16 @@ describe('the enums of a replica', { skip: testDb.missing }, () => {
   void test('keep a view and a default that need them, and continue', async (t) => {
     const { sink, round } = await openReplica(
       t,
-      `create type plan as enum ('a', 'b', 'c'); create table users (id int primary key, v plan default 'a');
+      `create type plan as enum ('a+(', 'b', 'c'); create table users (id int primary key, v plan default 'a+(');
       create view report as table users`,
     );
-    await round(['users', 1, 'b', '1 a b c']);
+    await round(['users', 1, 'b', '1 a+( b c']);
     await round(['users', 2, 'c', 'text'], ['users', 3, 'd', '2 d c b']);
     assert.equal(await listValues('report'), 'b c d');
     assert.match(sink.findWarning!()!, /depend on it, such as .*view report\. Drop them/);
     await sql('drop view report');
     await round(['users', 1, 'b', '2 d c b', 'r']);
-    assert.match(sink.findWarning!()!, /a default.* has the former label a/);
+    assert.match(sink.findWarning!()!, /a default.* has the former label a\+\(/);
     await sql('alter table users alter v drop default');
     await round(['users', 1, 'b', '2 d c b', 'r']);
     assert.deepEqual([await listEnums(), await listValues('users')], ['plan{d,c,b}', 'b c d']);

@@ -87,9 +87,8 @@ export async function findObstacle(
   if (removed.length === 0) return undefined;
   const statements = await query<{ statement: string }>(STATEMENTS_QUERY, [type, type]);
   for (const label of removed) {
-    const constant = new RegExp(
-      `(?:'|[{,]"?)${RegExp.escape(label.replaceAll("'", "''"))}(?:'|"?[,}][^']*')::`,
-    );
+    const literal = label.replaceAll("'", "''").replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
+    const constant = new RegExp(`(?:'|[{,]"?)${literal}(?:'|"?[,}][^']*')::`);
     if (statements.rows.some(({ statement }) => constant.test(statement)))
       return `a default, a constraint or an index has the former label ${label}`;
   }
