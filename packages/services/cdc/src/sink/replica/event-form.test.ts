@@ -34,7 +34,7 @@ void test('keeps the first and the last change of each run with one form and ris
   assert.deepEqual(listKept([write(1), write(2), write(3), ...migrated]), [1, 3, 4, 6]);
 });
 
-void test('tells forms apart by everything that can change a shape', () => {
+void test('distinguishes forms by everything that can change a shape', () => {
   assert.ok(hasSameForm(write(1), write(2)));
   const others = [
     write(2, { table: 'other' }),

@@ -51,7 +51,7 @@ export class DestinationHistory {
 
   /**
    * True from a change of the log until its first new record. Until then, the position must not pass a
-   * transaction marker, because it tells the next task that the change is still to be handled.
+   * transaction marker, because it shows the next task that the change is still to be handled.
    */
   get awaitsRecord(): boolean {
     return isAtChange(this.#current);
